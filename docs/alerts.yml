@@ -27,7 +27,7 @@ groups:
           runbook: docs/how-to/lose-quorum-and-recover.md
       - alert: BatonNeedsAttention
         # The causes that are left out have rules of their own.
-        expr: max by (job, site, cause) (baton_attention{cause!~"no_leader|other_cluster|conductor_down|impaired|certificate|disk_space|quota|damaged_data|hold|held|rollout_stopped|no_conductor|stale_power"}) > 0
+        expr: max by (job, site, cause) (baton_attention{cause!~"no_leader|other_cluster|conductor_down|impaired|certificate|disk_space|quota|damaged_data|hold|held|rollout_stopped|no_conductor|stale_power|crashes|rack_health"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -130,6 +130,13 @@ groups:
         annotations:
           summary: "{{ $value }} machines report critical hardware. `baton status` names them."
           runbook: docs/how-to/health.md
+      - alert: BatonRackFails
+        expr: max by (job, site) (baton_attention{cause="rack_health"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} machines have become critical together with others in their rack. Check its cooling and power; `baton status` names the rack."
+          runbook: docs/how-to/emergency-stop.md
       - alert: BatonDeploymentsFail
         expr: round(sum by (job, site) (increase(baton_provision_failures_total{provision_state="deploy failed"}[30m]))) > 5
         labels: {severity: warning}
@@ -160,6 +167,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A certificate of this conductor expires within 30 days. Replace its files, which needs no restart.
+          runbook: docs/how-to/create-a-cluster.md
+      # Prometheus cannot scrape a conductor whose certificate has expired, so this uses the last sample.
+      - alert: BatonCertificateExpired
+        expr: last_over_time(baton_certificate_expiry_timestamp_seconds[1d]) - time() <= 0
+        labels: {severity: critical}
+        annotations:
+          summary: A certificate of this conductor has expired. Run `baton setup --renew` there, or replace your own files.
           runbook: docs/how-to/create-a-cluster.md
       # The image store alone leaves 2 GiB free.
       - alert: BatonDiskFills
@@ -195,6 +209,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: This conductor has lost its session more than twice in 15 minutes.
+          runbook: docs/how-to/half-broken-conductors.md
+      # A conductor reports its crashes only while it runs.
+      - alert: BatonConductorCrashes
+        expr: max by (job, site) (max_over_time(baton_attention{cause="crashes"}[10m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A conductor has crashed at least three times within an hour. `baton status` names it.
           runbook: docs/how-to/half-broken-conductors.md
       - alert: BatonConductorLags
         expr: baton_cluster_lag_entries > 100

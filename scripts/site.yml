@@ -50,6 +50,7 @@ nav:
           - docs/how-to/switches.md
           - docs/how-to/volumes.md
           - docs/how-to/lifecycle.md
+          - docs/how-to/recipes.md
           - docs/how-to/rescue.md
       - Maintain hardware:
           - docs/how-to/firmware.md
@@ -201,3 +202,4 @@ nav:
           - docs/adr/0074-count-the-disks-of-an-erasure.md
           - docs/adr/0075-order-by-log-position.md
           - docs/adr/0076-one-judge-and-seeds-that-choose.md
+          - docs/adr/0077-reinstall-on-the-recorded-disk.md

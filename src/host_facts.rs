@@ -6,6 +6,7 @@
     expect(clippy::disallowed_methods, reason = "runs on a blocking thread")
 )]
 
+use crate::crashes::Crashes;
 use crate::host_network;
 use baton_api::RunningConfig;
 use baton_cluster::Cluster;
@@ -63,12 +64,22 @@ pub(crate) async fn report(cluster: Cluster, running: RunningConfig) {
     let config = running.current.clone();
     let expiry = certificate_days(&config.borrow());
     let mut kept = (expiry, Checksums::new());
+    let data_dir = config.borrow().cluster.data_dir.clone();
+    let started_s = crate::clocks::env().clock.wall().0 / 1000;
+    let crashes = tokio::task::spawn_blocking(move || Crashes::note_start(&data_dir, started_s));
+    let crashes = crashes.await.unwrap_or_default();
     while config.has_changed().is_ok() {
         let config = Arc::clone(&config.borrow());
         let now_s = crate::clocks::env().clock.wall().0 / 1000;
         // An older conductor could not read the newer facts.
         let has_level = cluster.state().read().has(Feature::Revocations);
         let has_plans = cluster.state().read().has(Feature::DeployPlans);
+        let reports_crashes = cluster.state().read().has(Feature::CrashReports);
+        let crashes = if reports_crashes {
+            crashes.recent(now_s)
+        } else {
+            0
+        };
         let compared = cluster
             .state()
             .read()
@@ -87,6 +98,7 @@ pub(crate) async fn report(cluster: Cluster, running: RunningConfig) {
             let facts = HostFacts {
                 addresses,
                 macs,
+                crashes,
                 unapplied: compared.and_then(|running| summary(running.unapplied())),
                 group: digest(&config.get("conductor", "conductor_group").to_string()),
                 options: options(&config),

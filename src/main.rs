@@ -11,6 +11,7 @@ mod cluster;
 mod compat;
 #[cfg(test)]
 mod contract;
+mod crashes;
 mod data_owner;
 mod directory_watch;
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! `baton run`: runs one conductor until it gets a stop signal.
 
+use crate::crashes::Crashes;
 use crate::data_owner;
 use crate::logging::{self, Log};
 use crate::prepare::Misconfigured;
@@ -124,7 +125,9 @@ async fn serve(
     drop(drain);
     tracing::info!("stopping");
     notify_systemd(NotifyState::Stopping);
-    process.stop(timeout).await
+    let stopped = process.stop(timeout).await;
+    Crashes::note_stop(config.cluster.data_dir).await;
+    stopped
 }
 
 async fn drain_to_leave(process: &Process, graceful: Duration) -> Option<Duration> {

@@ -4,7 +4,11 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 use crate::deploy::reaches;
-use crate::support::{Dev, GRAFANA, Monitor, RULES, Timers, eventually, exchange, outcome};
+use crate::reload::rewrite;
+use crate::support::{Dev, GRAFANA, Monitor, RULES, Timers, eventually, exchange, get, outcome};
+use baton_cluster::peer::certs::{CertsRequest, make};
+use baton_model::ids::WallMs;
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::process::Command;
 
@@ -124,13 +128,84 @@ fn a_healthy_site_is_calm_and_failures_and_lost_conductors_raise_alerts() {
     }
 }
 
+#[test]
+#[ignore = "needs programs"]
+fn a_failed_rack_and_repeated_crashes_raise_critical_alerts_and_orderly_restarts_none() {
+    let data = tempfile::tempdir().unwrap();
+    let mut dev = Dev::start_with(3, data.path(), &["--conductors=1", "--sync-interval=1"]);
+    for name in names(0..3) {
+        reaches(&dev, 1, &name, "available");
+    }
+    let monitor = Monitor::of_dev(&dev);
+    let restart = dev.terminate(1);
+    let mut start = |signal: Option<Signal>| {
+        if let Some(signal) = signal {
+            dev.signal_restarted(signal);
+            dev.await_restarted_exit();
+        }
+        dev.restart(&restart);
+        eventually("a ready conductor", || get(dev.admin(1), "/readyz"));
+        get(dev.admin(1), "/admin/v1/attention")
+            .unwrap()
+            .to_string()
+    };
+    for signal in [
+        None,
+        Some(Signal::TERM),
+        Some(Signal::TERM),
+        Some(Signal::KILL),
+        Some(Signal::KILL),
+    ] {
+        assert!(!start(signal).contains("crashed"));
+    }
+    start(Some(Signal::KILL));
+    monitor.await_alerts(&["BatonConductorCrashes"]);
+    let status = dev.baton(1, &["status"]).stdout;
+    assert!(String::from_utf8_lossy(&status).contains("crashed 3 times"));
+
+    baton(&dev, "rack set r1 *");
+    inject(&dev, "all", &json!({"kind": "broken", "part": "fan"}));
+    monitor.await_alerts(&["BatonRackFails"]);
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn an_expired_certificate_raises_a_critical_alert_and_blocks_no_local_command() {
+    let (data, files) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let mut dev = Dev::start_with(1, data.path(), &["--conductors=1"]);
+    reaches(&dev, 1, "sim-00000", "available");
+    let request = CertsRequest {
+        hosts: vec!["conductor-1".into()],
+        shared: Vec::new(),
+        dir: files.path().to_owned(),
+        days: 1,
+        ca_days: 36_500,
+    };
+    make(&request, WallMs(1_000_000_000_000)).unwrap();
+    let mut monitor = Monitor::of_dev(&dev);
+    let (restart, dir) = (dev.terminate(1), files.path().display());
+    let options = format!(
+        "[admin]\nca_file = \"{dir}/ca.pem\"\ncert_file = \"{dir}/conductor-1.pem\"\nkey_file = \"{dir}/conductor-1.key\"\n"
+    );
+    rewrite(&dev.config(1), "[admin]\n", &options);
+    dev.restart(&restart);
+    eventually("the cause", || {
+        let status = dev.baton(1, &["status"]).stdout;
+        String::from_utf8_lossy(&status)
+            .contains("certificate has expired")
+            .then_some(())
+    });
+    baton(&dev, "power off --emergency sim-00000 --yes");
+    // Prometheus gets no sample after the expiry.
+    monitor.assume("baton_certificate_expiry_timestamp_seconds", 3600.0);
+    monitor.await_after(120, &["BatonCertificateExpired"], |_| {});
+}
+
 mod nightly {
     use super::*;
     use crate::faults::{SMALL_MIB, SmallDisk, faults_library, incarnation};
     use crate::rack::{Endpoint, Rack};
-    use crate::reload::rewrite;
     use crate::support::{BATON, succeeds};
-    use rustix::process::Signal;
 
     fn switch_off(dev: &Dev, machines: std::ops::Range<usize>) {
         let body =

@@ -662,6 +662,42 @@ fn a_node_follows_a_new_mainboard() {
 }
 
 #[test]
+fn a_new_card_is_found_on_request_although_the_row_is_unchanged() {
+    let site = Site::start(6, "1");
+    let file = |number| {
+        let row = format!("red,{},admin,{PASSWORD}", site.bmc(number));
+        site.write(&["name,bmc,user,password".to_owned(), row])
+    };
+    site.enroll(1, &file(3), &["--yes"], 0);
+    let printed = site.enroll(1, &file(4), &["--yes"], 1);
+    assert_line(
+        &printed,
+        &["red: ", "keeps its BMC address", "another machine"],
+    );
+    assert_line(&site.enroll(1, &file(3), &[], 0), &["1 unchanged"]);
+
+    // The BMC of another machine stands for one that lists other cards.
+    let address = (
+        "/driver_info/redfish_address",
+        format!("https://{}", site.bmc(4)).into(),
+    );
+    site.set(
+        "red",
+        &[address, ("/driver_info/redfish_password", PASSWORD.into())],
+    );
+    let has_new_cards = || {
+        site.ports("red")
+            .iter()
+            .all(|mac| mac.starts_with("02:5a:00:00:04"))
+    };
+    site.enroll(1, &file(4), &["--yes"], 0);
+    assert!(!has_new_cards());
+    site.enroll(1, &file(4), &["--yes", "--check-hardware"], 0);
+    assert!(has_new_cards() && !site.ports("red").is_empty());
+    site.dev.stop();
+}
+
+#[test]
 fn a_bmc_that_is_busy_at_first_and_reports_no_memory_gets_its_port() {
     const MAC: &str = "00:00:5e:00:53:01";
     let site = Site::start(1, "1");

@@ -3,6 +3,7 @@
 #![expect(clippy::expect_used, clippy::unwrap_used, reason = "helpers of tests")]
 
 mod mistakes;
+mod recipes;
 
 use crate::manual::{Example, page};
 use crate::rack::Endpoint;

@@ -5,3 +5,4 @@ mod guides;
 mod kubernetes;
 mod nova;
 mod real_machine;
+mod reinstallation;

@@ -243,7 +243,12 @@ with sync_playwright() as playwright:
         expect(view).to_contain_text("2 of 4 nodes")
         deploy.click()
         expect(page.get_by_label("one machine of each model")).to_be_checked()
+        page.get_by_label("keep the data disks").check()
+        expect(question).to_contain_text(re.compile("other disks keep their data.*that of the system"))
+        expect(page.locator("#ask-yes")).to_have_text("Reinstall")
         page.get_by_label("Overwrite 1 machine").check()
+        expect(page.get_by_label("Machines at once")).to_have_value("1")
+        expect(question).to_contain_text("up to 1 can be down at once. It stops after 1 failure.")
         page.get_by_role("button", name="Erase and deploy").click()
 
     ask("/v1/nodes/n1/maintenance", "DELETE")

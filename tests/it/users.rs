@@ -178,6 +178,11 @@ fn users_have_the_rights_of_their_roles_at_all_conductors_until_they_are_revoked
     site.refuses("ann", "user revoke ann --yes", "last administrator");
     site.refuses(
         "ann",
+        "user add ann --role admin --project p --replace",
+        "last administrator",
+    );
+    site.refuses(
+        "ann",
         "user add ann --role reader --replace",
         "last administrator",
     );

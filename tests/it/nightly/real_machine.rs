@@ -65,7 +65,7 @@ const NETWORK: &str = "192.168.77";
 
 pub(super) struct Lab {
     boots: BootMethod,
-    tools: PathBuf,
+    pub(super) tools: PathBuf,
     pub(super) dir: tempfile::TempDir,
     pub(super) port: u16,
     _running: Vec<Service>,

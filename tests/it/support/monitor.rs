@@ -150,6 +150,12 @@ impl Monitor {
         self.was_calm = true;
     }
 
+    /// Adds a sample of the first conductor to the state before the next fault.
+    pub(crate) fn assume(&mut self, name: &str, value: f64) {
+        self.before
+            .insert((name.to_owned(), "instance=\"c1\",".to_owned()), value);
+    }
+
     /// Whether a query of a dashboard has data.
     pub(crate) fn has_data(&self, query: &str) -> bool {
         !self.evaluate(&self.before, STEPS, query).is_empty()

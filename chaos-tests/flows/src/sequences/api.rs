@@ -40,7 +40,7 @@ impl Site<'_> {
             Event::Named(action) => self.start(event, action, &node.label()),
             Event::Selected(action) => self.start(event, action, "rack=r1"),
             Event::Lift(_) => self.start(event, Action::Lift, "rack=r1"),
-            Event::Overwrite => self.start(event, Action::Deploy, "rack=r1"),
+            Event::Overwrite | Event::KeepData => self.start(event, Action::Deploy, "rack=r1"),
             Event::Power(request) => self.ask(power(request, Caller::Operator)),
             Event::Provision(Verb::Clean) => {
                 self.ask(with_steps(Verb::Clean, &["deploy.erase_devices"]));
@@ -207,7 +207,7 @@ impl Site<'_> {
         let deploy = (action == Action::Deploy).then(|| {
             let overwrite = event == Event::Overwrite;
             let image =
-                json!({"image": "file:///image.raw", "ssh_keys": [KEY], "overwrite": overwrite});
+                json!({"image": "file:///image.raw", "ssh_keys": [KEY], "overwrite": overwrite, "keep_data": event == Event::KeepData});
             let wanted = deploy::parse(&serde_json::from_value(image).expect("a request"));
             deploy::Deploy::new(Arc::new(wanted.expect("a deployment")), provided, false)
         });

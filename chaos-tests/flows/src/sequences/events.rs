@@ -17,6 +17,8 @@ pub enum Event {
     Selected(Action),
     /// `baton deploy --overwrite`
     Overwrite,
+    /// `baton deploy --keep-data`
+    KeepData,
     /// `baton lift`
     Lift(ProtectionKind),
     /// An operator's power request to the Ironic API.
@@ -194,7 +196,7 @@ impl Event {
         let (action, sender) = match self {
             Self::Named(action) => (action, Sender::Operator),
             Self::Selected(action) => (action, Sender::Selector),
-            Self::Overwrite => return work(true),
+            Self::Overwrite | Self::KeepData => return work(true),
             Self::Qualify => return Request::Qualify,
             Self::FenceReboot => return Request::Protect(Promised::RebootFence),
             Self::Lift(ProtectionKind::Lockout) => return Request::Lift(Promised::Lockout),

@@ -75,9 +75,10 @@ fn family(event: Event) -> &'static str {
         Event::FenceReboot => "fence",
         Event::Lift(_) | Event::Accept => "lift",
         Event::Provision(Verb::Delete) => "release",
-        Event::Overwrite | Event::NovaSpawn | Event::Provision(Verb::Deploy | Verb::Rebuild) => {
-            "deployment"
-        }
+        Event::Overwrite
+        | Event::KeepData
+        | Event::NovaSpawn
+        | Event::Provision(Verb::Deploy | Verb::Rebuild) => "deployment",
         Event::Provision(_) | Event::Qualify | Event::Allocation | Event::FailingStep => {
             "other work"
         }
@@ -96,7 +97,11 @@ fn family(event: Event) -> &'static str {
 fn families(has_neighbour: bool) -> Vec<Vec<Event>> {
     let mut all = match has_neighbour {
         true => Event::for_two_machines(),
-        false => [Event::all(), vec![Event::SmallLeak, Event::FenceReboot]].concat(),
+        false => [
+            Event::all(),
+            vec![Event::SmallLeak, Event::FenceReboot, Event::KeepData],
+        ]
+        .concat(),
     };
     for soft in [SoftOff, SoftReboot] {
         let selected = Event::Selected(Action::Power(soft));

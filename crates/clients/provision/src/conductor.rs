@@ -18,6 +18,7 @@ mod networks;
 mod ramdisks;
 mod records;
 mod steps;
+mod system_disk;
 mod volumes;
 
 use crate::agent::{Agent, AgentClient, AgentOptions, Command, CommandReport, CommandState};

@@ -116,6 +116,9 @@ pub struct PreviewQuery {
     /// Only warn of a name that no node has, as `skip_protected` does. Since 0.7.0.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skip_unknown: bool,
+    /// For `deploy`: show what `keep_data` does. Since 0.8.0.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep_data: bool,
 }
 
 /// Options that older versions ignore. They refuse an unknown field of the body.
@@ -207,6 +210,10 @@ pub struct DeployRequest {
     /// Replace the RAID volumes with those of `target_raid_config`, if they differ. Since 0.4.0.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub raid: bool,
+    /// Replace instances, as `overwrite` does, but run no cleaning, and write only the disk that
+    /// has the former system. Since 0.8.0.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep_data: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]

@@ -20,6 +20,9 @@ pub struct EnrollRequest {
     pub trust_changed: Vec<String>,
     #[serde(default)]
     pub retry_logins: bool,
+    /// Read the hardware of enrolled machines again. Since 0.8.0.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub check_hardware: bool,
     /// Stop after the first login of each node, which shows whether its BMC demands a new password.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub logins_only: bool,

@@ -113,6 +113,20 @@ pub struct Details {
     /// The names of its other settings for disks and network. Since 0.6.0.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub further_settings: Vec<String>,
+    /// This and the following fields are there since 0.8.0.
+    pub owner: Option<Box<str>>,
+    pub lessee: Option<Box<str>>,
+    /// Those of the last inspection, or else of the last deployment.
+    #[serde(default)]
+    pub disks: Vec<DiskDetails>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct DiskDetails {
+    pub model: Option<String>,
+    pub serial: Option<String>,
+    /// In bytes.
+    pub size: u64,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

@@ -86,6 +86,9 @@ pub struct User {
     /// In the response to a revocation: the user's rollouts, which are paused now.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub paused_rollouts: Vec<u32>,
+    /// Missing if the role covers all nodes. Since 0.8.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub project: Option<String>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -99,6 +102,10 @@ pub struct UserRequest {
     /// The token stops working after this many seconds. Since 0.5.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expires_in_s: Option<u32>,
+    /// The role covers only the nodes that this project owns or leases, and only the Bare Metal
+    /// API. Default with `replace`: the user's project. Since 0.8.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub project: Option<String>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -107,4 +114,10 @@ pub struct UserAdded {
     pub role: Role,
     /// Also the user's password. It cannot be read again.
     pub token: String,
+    /// Since 0.8.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub project: Option<String>,
+    /// How the user of a project can reach other machines all the same. Since 0.8.0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }

@@ -1,6 +1,9 @@
-//! Describes a request by the old and the new value of each field, without secrets.
+//! Describes what a request makes of a record: the old and the new value of each field, without
+//! secrets.
 
 use crate::backend::Request;
+use baton_model::authority::lost_at_handover;
+use baton_model::driver::passwords;
 use baton_model::inspection_rules::node_fields;
 use baton_model::mask::{Audience, MASK, mask};
 use baton_model::nic;
@@ -62,7 +65,62 @@ pub(crate) fn of(state: &ClusterState, node: &NodeRecord, request: &Request) -> 
             describe(&format!("{prefix}{path}"), before, after, &mut lines);
         }
     }
+    if matches!(request, Request::Patch(_) | Request::ChangeDriver(_)) {
+        lines.extend(side_effects(
+            node,
+            patch.as_array().map_or(&[], Vec::as_slice),
+        ));
+    }
+    if matches!(request, Request::ChangeDriver(_)) {
+        lines.push("the interfaces become the defaults of the driver".to_owned());
+    }
     lines
+}
+
+/// Returns a line for each value that a patch removes without naming it.
+fn side_effects(node: &NodeRecord, patch: &[Value]) -> Vec<String> {
+    let stored = node.driver_info.to_map();
+    let (mut info, mut set) = (stored.clone(), BTreeSet::new());
+    let (mut owner, mut lessee) = (node.owner.as_deref(), node.lessee.as_deref());
+    for change in patch {
+        let value = change.get("value").filter(|_| change["op"] != "remove");
+        match change["path"].as_str().unwrap_or_default() {
+            "/owner" => owner = value.and_then(Value::as_str),
+            "/lessee" => lessee = value.and_then(Value::as_str),
+            "/driver_info" => {
+                info = value
+                    .and_then(Value::as_object)
+                    .cloned()
+                    .unwrap_or_default();
+                set.extend(info.keys().filter(|key| info[*key] != MASK).cloned());
+            }
+            path => match (path.strip_prefix("/driver_info/"), value) {
+                (Some(key), Some(value)) => {
+                    info.insert(key.to_owned(), value.clone());
+                    set.extend((*value != MASK).then(|| key.to_owned()));
+                }
+                (Some(key), None) => drop(info.remove(key)),
+                (None, _) => {}
+            },
+        }
+    }
+    let mut result = info.clone();
+    passwords::edit(&stored, &mut result, |key| set.contains(key));
+    let removed = info.keys().filter(|key| !result.contains_key(*key));
+    let removed = removed.map(|key| match passwords::LOGIN_KEYS.contains(&key.as_str()) {
+        true => format!(
+            "warning: driver_info/{key} is removed, so baton cannot log in until you set it again (`--bmc` moves a BMC with its password)"
+        ),
+        false => format!("driver_info/{key} is removed"),
+    });
+    let lost = lost_at_handover(node, owner, lessee).into_iter();
+    let lost = lost.map(|path| {
+        format!(
+            "{} is removed with its project",
+            one_line(&path, VALUE_CHARS_MAX)
+        )
+    });
+    removed.chain(lost).collect()
 }
 
 /// Returns the fields of a port, including the defaults that are not stored.
@@ -100,6 +158,30 @@ mod tests {
     use super::*;
     use baton_model::ids::{NodeId, WallMs};
     use baton_model::json::Json;
+
+    #[test]
+    fn a_password_that_goes_with_its_target_is_named() {
+        let mut node = NodeRecord::new(NodeId::default(), "ipmi".into(), WallMs(0));
+        let info = r#"{"ipmi_address": "a", "ipmi_username": "u", "ipmi_password": "A"}"#;
+        node.driver_info = Json::parse(info).unwrap();
+        for (keys, is_removed) in [
+            (&["ipmi_address"][..], true),
+            (&["ipmi_username"], true),
+            (&["ipmi_port"], true),
+            (&["ipmi_address", "ipmi_password"], false),
+            (&["deploy_kernel"], false),
+        ] {
+            let add =
+                |key| json!({"op": "add", "path": format!("/driver_info/{key}"), "value": "7"});
+            let request = Request::Patch(keys.iter().map(add).collect());
+            let lines = of(&ClusterState::default(), &node, &request).join("; ");
+            assert_eq!(
+                lines.contains("ipmi_password is removed"),
+                is_removed,
+                "{lines}"
+            );
+        }
+    }
 
     #[test]
     fn both_values_are_shown_without_secrets() {

@@ -82,6 +82,7 @@ impl Action {
         state: &ClusterState,
         nodes: &[Arc<NodeRecord>],
         provided: Provided,
+        keeps_data: bool,
     ) -> Vec<FailureCause> {
         let drops = self == Self::Remove && nodes.iter().any(|node| !node.protections().is_empty());
         let overwrites = self == Self::Erase;
@@ -89,7 +90,7 @@ impl Action {
             Self::Release | Self::Erase => {
                 Some(Release { overwrites }.effect(state, node, provided))
             }
-            Self::Deploy => Some(deploy::effect(node, provided)),
+            Self::Deploy => Some(deploy::effect(node, provided, keeps_data)),
             _ => drops.then(|| {
                 dropped_protections(node)
                     .unwrap_or_else(|| "the deletion drops no protection".to_owned())

@@ -25,9 +25,11 @@ def disk(case: dict[str, Any]) -> str | None:
         devices.append(hardware.BlockDevice(**(entry | forms)))
     manager = hardware.GenericHardwareManager()
     volumes = case["node"]["target_raid_config"]["logical_disks"]
-    manager._raid_root_device_mapping = {
-        f"/dev/md{number}": one.get("is_root_volume") for number, one in enumerate(volumes)
-    }
+    # The agent knows the root volume only in the boot that has created it.
+    if case.get("creates_raid"):
+        manager._raid_root_device_mapping = {
+            f"/dev/md{number}": one.get("is_root_volume") for number, one in enumerate(volumes)
+        }
     with (
         mock.patch.object(hardware, "NODE", case["node"]),
         mock.patch.object(manager, "list_block_devices", return_value=devices),

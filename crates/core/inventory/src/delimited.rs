@@ -128,25 +128,37 @@ impl<'a> Iterator for Records<'a> {
 /// unchanged. A cell that would become a formula, a number or a date begins with an apostrophe.
 #[must_use]
 pub fn write_csv(header: &[&str], rows: &[Vec<String>]) -> String {
+    write_csv_with_numbers(header, rows, &[])
+}
+
+/// Like [`write_csv`], but digits stay a number in each column for which `numbers` is true.
+#[must_use]
+pub fn write_csv_with_numbers(header: &[&str], rows: &[Vec<String>], numbers: &[bool]) -> String {
     let is_login = |title: &&str| {
         let meaning = title::meaning(&title::key(title));
         matches!(meaning, Some((Field::Username | Field::Password, _)))
     };
     let logins: Vec<bool> = header.iter().map(is_login).collect();
     let mut text = String::new();
-    write_line(&mut text, header, &[]);
+    write_line(&mut text, header, &[], &[]);
     for row in rows {
-        write_line(&mut text, row, &logins);
+        write_line(&mut text, row, &logins, numbers);
     }
     text
 }
 
-fn write_line(text: &mut String, cells: &[impl AsRef<str>], logins: &[bool]) {
+fn write_line(text: &mut String, cells: &[impl AsRef<str>], logins: &[bool], numbers: &[bool]) {
     for (column, cell) in cells.iter().map(AsRef::as_ref).enumerate() {
         if column > 0 {
             text.push(',');
         }
-        let mark = if needs_mark(cell) { "'" } else { "" };
+        let is_number =
+            numbers.get(column) == Some(&true) && cell.bytes().all(|byte| byte.is_ascii_digit());
+        let mark = if needs_mark(cell) && !is_number {
+            "'"
+        } else {
+            ""
+        };
         // Without quotes, such a login would be taken for a cell in the wrong column.
         let is_odd = logins.get(column) == Some(&true) && address::ip(cell).is_some();
         if is_odd || !mark.is_empty() || cell.contains(SEPARATORS) || cell.contains('"') {

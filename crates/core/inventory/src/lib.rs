@@ -24,7 +24,7 @@ mod tree;
 pub mod user_data;
 mod xlsx;
 
-pub use delimited::write_csv;
+pub use delimited::{write_csv, write_csv_with_numbers};
 pub use entry::{is_setting, omitted_settings, write_entry};
 pub use list::{FILE_BYTES_MAX, FileError, Inventory, ROWS_MAX};
 pub use machine::{Bmc, Machine, Place, Protocol, Row, StaticAddress};

@@ -604,6 +604,9 @@ impl Entry<'_> {
             NodeChange::LeakDetectors(found) => record.leak_detectors = Some(found),
             NodeChange::FailedPart(has) => record.has_failed_part = has,
             NodeChange::KnownDisks(known) => record.edit_disks(|disks| disks.known = known),
+            NodeChange::SystemDisk(disk) => {
+                record.edit_disks(|disks| disks.system = disk.map(|disk| *disk));
+            }
             NodeChange::Erased(erasure) => record.store_erasure(*erasure, self.at),
             NodeChange::RanAfterReboot(reboot) => {
                 record.cleared_reboot = reboot.max(record.cleared_reboot);
@@ -781,6 +784,9 @@ impl Entry<'_> {
             }
             if self.state.has(Feature::ErasureRecords) {
                 record.follow_disks(old, self.user.as_deref());
+            }
+            if self.state.has(Feature::Reinstallations) {
+                record.follow_system(old);
             }
             protections::update_hold(old, &mut record);
             protections::forget_identity(self.state, old, &mut record);

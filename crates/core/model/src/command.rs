@@ -545,6 +545,9 @@ pub enum NodeChange {
     /// Store the record of an erasure, and add it to the node's history.
     #[serde(serialize_with = "Since::<8>::variant")]
     Erased(Box<crate::disks::ErasureRecord>),
+    /// Set the disk that has the system.
+    #[serde(serialize_with = "Since::<8>::variant")]
+    SystemDisk(Option<Box<crate::disks::SystemDisk>>),
 }
 
 impl NodeChange {

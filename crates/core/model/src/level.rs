@@ -284,6 +284,13 @@ features! {
         /// A node stores its disks and its last erasure. An owed erasure takes software RAID apart,
         /// and fails if it has missed a disk.
         ErasureRecords,
+        /// A node stores which disk has its system, and which image that is. A deployment can keep
+        /// the data disks, and compares a checksum that the operator has given.
+        Reinstallations,
+        /// A user can belong to a project.
+        ProjectUsers,
+        /// Conductors report their crashes.
+        CrashReports,
     }
 }
 

@@ -92,6 +92,12 @@ pub struct Deployment {
     pub facts: ImageFacts,
     /// These machines are refused.
     pub unbootable: Unbootable,
+    /// Whether an instance is replaced on its own disk, without a cleaning.
+    #[serde(default, with = "Since::<8>")]
+    pub keeps_data: bool,
+    /// Whether the operator has given `checksum` as digits, so that it tells images apart.
+    #[serde(default, with = "Since::<8>")]
+    pub compares_checksum: bool,
 }
 
 /// The nodes for which no conductor can provide the deploy agent, by the cause.

@@ -5,7 +5,7 @@
 //! wanted BIOS settings and firmware versions.
 
 use super::nodes::Node;
-use super::power::question;
+use super::power::{pace_of, preview_of, question};
 use super::status::{cells, columns, display_text};
 use super::{AdminClient, ClientError, parse, render, with_query};
 use crate::args::selector;
@@ -325,7 +325,10 @@ impl AdminClient {
             );
             legacy_steps = Some(self.steps_of(&runbook).await?);
         }
-        if !args.yes && !self.confirm(&question(&format!("run {runbook} and restart"), &nodes)) {
+        let pace = pace_of(&preview_of(&nodes), args.at_once, args.failures);
+        if !args.yes
+            && !self.confirm(&(pace + &question(&format!("run {runbook} and restart"), &nodes)))
+        {
             return Err(ClientError::new("nothing was changed"));
         }
         if let Some(steps) = legacy_steps {

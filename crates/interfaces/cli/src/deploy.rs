@@ -3,6 +3,7 @@
 
 use super::args::{Output, names};
 use super::batch::describe;
+use super::power::pace_of;
 use super::status::columns;
 use super::{AdminClient, ClientError, with_query};
 use crate::args::selector;
@@ -72,6 +73,10 @@ pub struct DeployArgs {
     /// instance.
     #[arg(long)]
     overwrite: bool,
+    /// Reinstall the selected machines that have an instance, and keep their data disks. The image
+    /// overwrites the whole disk of the present system, and no cleaning runs.
+    #[arg(long, conflicts_with = "raid")]
+    keep_data: bool,
     /// Check the image, the keys and the nodes, and change nothing.
     #[arg(long)]
     dry_run: bool,
@@ -185,13 +190,14 @@ fn table(plans: &[wire::DeployPlan], all: usize, with_raid: bool) -> String {
 }
 
 /// Returns the confirmation prompt for the machines of a preview.
-fn question(preview: &wire::BulkPreview, overwrite: bool) -> String {
+fn question(preview: &wire::BulkPreview, overwrite: bool, keeps_data: bool) -> String {
     let selected = preview.matching;
     let mut text = format!("Selected machines: {selected}.");
     if preview.powered_on > 0 {
         text += &format!(" Running: {}.", preview.powered_on);
     }
     match (preview.active, overwrite) {
+        _ if keeps_data => text + " REPLACE their systems, and keep their other disks?",
         (0, _) => text + " Erase their disks as stated, and deploy?",
         (active, true) => {
             format!("{text} Erase their disks as stated, DESTROYING {active} instances?")
@@ -230,7 +236,10 @@ impl AdminClient {
             _ => args.image,
         };
         let select = selector(&args.select, Impact::Erases)?;
-        let query = wire::SelectQuery {
+        let overwrites = args.overwrite || args.keep_data;
+        let query = wire::PreviewQuery {
+            skip_unknown: false,
+            keep_data: args.keep_data,
             select: select.clone(),
             limit: Some(LISTED_MAX),
         };
@@ -276,7 +285,19 @@ impl AdminClient {
             }
         }
         image_warning(&image).inspect(|text| warn(text));
-        let question = question(&preview, args.overwrite);
+        let at_once = args
+            .at_once
+            .unwrap_or(wire::BulkRequest::new(String::new()).at_once);
+        let mut pace = pace_of(&preview, at_once, args.failures);
+        if !overwrites {
+            pace.clear();
+        } else if !pace.is_empty() && !waits {
+            pace += "Without --wait, the next machine goes down before the new system is up.\n";
+        }
+        if args.dry_run && !pace.is_empty() {
+            print(pace.trim_end());
+        }
+        let question = pace + &question(&preview, args.overwrite, args.keep_data);
         let request = wire::DeployRequest {
             image,
             checksum: args.checksum,
@@ -291,6 +312,7 @@ impl AdminClient {
             canary: args.canary,
             user_data,
             raid: args.raid,
+            keep_data: args.keep_data,
             wait_minutes: waits.then(|| args.wait.flatten().unwrap_or(WAIT_MINUTES)),
         };
         let body = |dry_run| {
@@ -299,7 +321,7 @@ impl AdminClient {
                 digest: Some(preview.digest.clone()),
                 as_of: preview.as_of,
                 failures: args.failures,
-                at_once: args.at_once.unwrap_or(usual.at_once),
+                at_once,
                 deploy: Some(wire::DeployRequest {
                     dry_run,
                     ..request.clone()
@@ -310,7 +332,7 @@ impl AdminClient {
         let path = format!("{PATH}?progress=true&widen={}", args.at_once.is_none());
         if !args.yes && !args.dry_run {
             // Some warnings need the image, and would come too late for an instance.
-            if args.overwrite && preview.active > 0 && io::stdin().is_terminal() {
+            if overwrites && preview.active > 0 && io::stdin().is_terminal() {
                 print("comparing the image with the machines");
                 for report in self.reports_of(&path, &body(true), print).await?.0 {
                     print(&describe(&report));
@@ -324,8 +346,12 @@ impl AdminClient {
         let result = self.run_bulk(&path, &body(args.dry_run), out).await;
         if args.dry_run {
             print("nothing was changed");
-        } else if result.is_err() && !args.overwrite {
+        } else if result.is_err() && !overwrites {
             print("The same command continues, and leaves finished machines alone.");
+        } else if result.is_err() && preview.matching > 1 {
+            print(
+                "To continue without reinstalling the finished machines, add the filter `image!=FILE` with the file name of the image.",
+            );
         }
         result
     }
@@ -344,10 +370,10 @@ mod tests {
             ..Default::default()
         };
         let (preview, all) = (of(3, 2), of(1, 1));
-        assert!(!question(&all, false).contains("Erase"));
-        assert!(question(&preview, true).ends_with("DESTROYING 2 instances?"));
+        assert!(!question(&all, false, false).contains("Erase"));
+        assert!(question(&preview, true, false).ends_with("DESTROYING 2 instances?"));
         assert!(
-            question(&preview, false)
+            question(&preview, false, false)
                 .contains("Running: 2. With an instance, which is not overwritten: 2.")
         );
     }

@@ -48,6 +48,10 @@ pub struct EnrollArgs {
     /// the account on the BMC.
     #[arg(long)]
     retry_logins: bool,
+    /// Read the hardware of enrolled machines from their Redfish BMCs again, for example after a
+    /// network card was replaced. No machine is restarted.
+    #[arg(long)]
+    check_hardware: bool,
     /// Replace the password of each BMC that demands a new password. baton first writes each new
     /// password to this CSV file. baton reuses the passwords that are already in the file, so the
     /// same file continues an interrupted run.
@@ -221,6 +225,7 @@ impl AdminClient {
             trust: Vec::new(),
             trust_changed: args.trust.clone(),
             retry_logins: args.retry_logins,
+            check_hardware: args.check_hardware,
             logins_only: false,
             rows: None,
             lines: true,

@@ -89,6 +89,9 @@ enum Column {
     Image,
     ResourceClass,
     Error,
+    Owner,
+    Lessee,
+    Disks,
 }
 
 impl Column {
@@ -124,6 +127,22 @@ impl Column {
             Self::Image => json!(details.image),
             Self::ResourceClass => json!(details.resource_class),
             Self::Error => json!(details.error),
+            Self::Owner => json!(details.owner),
+            Self::Lessee => json!(details.lessee),
+            Self::Disks => json!(details.disks),
+        }
+    }
+
+    /// Returns the value as one cell of a table.
+    fn text(self, row: &Row) -> String {
+        let disk = |disk: &wire::DiskDetails| {
+            let size = Some(format!("{} GB", disk.size / 1_000_000_000));
+            let serial = disk.serial.as_ref().map(|serial| format!("({serial})"));
+            Vec::from_iter([size, disk.model.clone(), serial].into_iter().flatten()).join(" ")
+        };
+        match self {
+            Self::Disks => Vec::from_iter(row.1.disks.iter().map(disk)).join("; "),
+            _ => cell(&self.of(row)),
         }
     }
 }
@@ -179,8 +198,18 @@ fn inventory_file(rows: &[Row]) -> String {
 
 /// Writes a value in YAML. Ansible would evaluate a text without the tag as a template.
 fn yaml(value: &Value) -> String {
-    let Value::String(text) = value else {
-        return value.to_string();
+    let text = match value {
+        Value::String(text) => text,
+        Value::Array(items) if items.iter().any(Value::is_object) => {
+            return format!("[{}]", Vec::from_iter(items.iter().map(yaml)).join(", "));
+        }
+        Value::Object(fields) => {
+            let pairs = fields
+                .iter()
+                .map(|(key, value)| format!("{key}: {}", yaml(value)));
+            return format!("{{{}}}", Vec::from_iter(pairs).join(", "));
+        }
+        _ => return value.to_string(),
     };
     let escape = |letter: char| match letter {
         ' '..='~' if !matches!(letter, '"' | '\\') => letter.to_string(),
@@ -322,16 +351,21 @@ impl AdminClient {
         }
         let keys: Vec<String> = chosen.iter().map(|column| column.key()).collect();
         let values = |row| chosen.iter().map(move |column| column.of(row));
+        let texts = |row| chosen.iter().map(move |column| column.text(row));
         let text = match format {
             Format::Inventory if chosen.is_empty() => self.full_inventory(&rows).await?,
             Format::Inventory => return Err(ClientError::new("this format takes no --columns")),
             Format::Csv if chosen.is_empty() => inventory_file(&rows),
             Format::Csv => {
-                let cells = rows
-                    .iter()
-                    .map(|row| values(row).map(|value| cell(&value)).collect());
+                let cells = rows.iter().map(|row| texts(row).collect());
                 let header: Vec<&str> = keys.iter().map(String::as_str).collect();
-                baton_inventory::write_csv(&header, &cells.collect::<Vec<_>>())
+                let is_number = |column: &Column| matches!(column, Column::Cpus | Column::MemoryMb);
+                let numbers = Vec::from_iter(chosen.iter().map(is_number));
+                baton_inventory::write_csv_with_numbers(
+                    &header,
+                    &cells.collect::<Vec<_>>(),
+                    &numbers,
+                )
             }
             Format::Ansible if chosen.is_empty() => ansible(&rows, Column::value_variants()),
             Format::Ansible => ansible(&rows, chosen),
@@ -343,12 +377,12 @@ impl AdminClient {
             }
             Format::Table => {
                 let shown =
-                    |value| display_text(&Some(cell(&value)).filter(|text| !text.is_empty()));
+                    |text: String| display_text(&Some(text).filter(|text| !text.is_empty()));
                 let header = keys
                     .iter()
                     .map(|key| key.to_uppercase())
                     .collect::<Vec<_>>();
-                let cells = rows.iter().map(|row| values(row).map(shown).collect());
+                let cells = rows.iter().map(|row| texts(row).map(shown).collect());
                 columns(&[header].into_iter().chain(cells).collect::<Vec<_>>())
             }
         };

@@ -28,6 +28,7 @@ mod lifecycle;
 mod login;
 mod nodes;
 mod observe;
+mod own_certificate;
 mod password;
 mod power;
 mod progress;
@@ -158,7 +159,12 @@ impl AdminClient {
                 for file in signers {
                     roots.roots.extend(trusted_in(file)?.roots);
                 }
-                Client::trusting(urls, roots, name.transpose()?)
+                let name = name.transpose()?;
+                let local = own.zip(name.clone());
+                match local.and_then(|(file, name)| own_certificate::trusting(file, &roots, name)) {
+                    Some(tls) => Client::with_tls(urls, tls, name),
+                    None => Client::trusting(urls, roots, name),
+                }
             }
             [] => Client::new(urls),
         };

@@ -3,7 +3,7 @@
 
 use super::args::{AdminArgs, FormatArgs, names};
 use super::batch::{describe, end_dry_run, refusals};
-use super::power::question_of;
+use super::power::{pace_of, question_of};
 use super::render;
 use super::screen::{ask_hidden, password_in};
 use super::status::display_text;
@@ -369,9 +369,12 @@ impl Selection {
             let names = || render::names(&preview.names, count as u64);
             let shown = if effects.is_empty() { names() } else { effects };
             let shown = format!("{shown}\n{}", refusals(&preview));
+            let stops_systems = matches!(action, "release" | "erase" | "rescue");
+            let pace = stops_systems.then(|| pace_of(&preview, self.at_once, self.failures));
             match operator.ask(&format!(
-                "{}\n{}",
+                "{}\n{}{}",
                 shown.trim_end(),
+                pace.unwrap_or_default(),
                 question_of(what, &preview)
             )) {
                 Some(true) => body.digest = Some(preview.digest),

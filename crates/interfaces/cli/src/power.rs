@@ -137,7 +137,10 @@ impl PowerArgs {
         }
         let emergency = if self.emergency { "emergency " } else { "" };
         let what = format!("{emergency}{}", self.action.request());
-        if count > 1 && !self.yes && !operator.confirm(&question_of(&what, preview)) {
+        let is_paced = !self.emergency && self.action != PowerAction::On;
+        let pace = is_paced.then(|| pace_of(preview, self.at_once, self.failures));
+        let question = pace.unwrap_or_default() + &question_of(&what, preview);
+        if count > 1 && !self.yes && !operator.confirm(&question) {
             return Err(ClientError::new("nothing was changed"));
         }
         Ok(true)
@@ -160,6 +163,23 @@ pub(super) fn preview_of(nodes: &[Node]) -> wire::BulkPreview {
 /// Returns the confirmation prompt for applying the action `what` to these machines.
 pub(super) fn question(what: &str, nodes: &[Node]) -> String {
     question_of(what, &preview_of(nodes))
+}
+
+/// Returns a line for a question about several machines, if some are in use.
+pub(super) fn pace_of(preview: &wire::BulkPreview, at_once: usize, failures: usize) -> String {
+    if preview.active == 0 || preview.matching < 2 {
+        return String::new();
+    }
+    let down = preview.active.min(at_once.max(1));
+    let end = match failures.saturating_add(1) {
+        count if count >= preview.matching => "No number of failures stops the command".to_owned(),
+        1 => "The command stops after 1 failure".to_owned(),
+        count => format!("The command stops after {count} failures"),
+    };
+    format!(
+        "Up to {down} of the {} machines in use go down at once (--at-once). {end} (--failures).\n",
+        preview.active
+    )
 }
 
 pub(super) fn question_of(what: &str, preview: &wire::BulkPreview) -> String {
@@ -208,6 +228,7 @@ impl AdminClient {
             select,
             limit,
             skip_unknown: args.skip_protected,
+            keep_data: false,
         };
         let (status, preview) = match with_query(&path, &query) {
             url if url.len() <= URL_BYTES_MAX => self.send(Method::GET, &url, None).await?,
@@ -261,6 +282,22 @@ impl AdminClient {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_pace_says_how_many_go_down_and_what_stops_the_command() {
+        let of = |active, at_once, failures| {
+            let preview = wire::BulkPreview {
+                matching: 35,
+                active,
+                ..Default::default()
+            };
+            pace_of(&preview, at_once, failures)
+        };
+        assert!(of(26, 50, 5).starts_with("Up to 26 of the 26 machines in use go down at once"));
+        assert!(of(26, 2, 5).contains("2 of the 26") && of(26, 2, 5).contains("after 6 failures"));
+        assert!(of(26, 2, 40).contains("No number of failures"));
+        assert_eq!(of(0, 50, 5), "");
+    }
 
     #[test]
     fn the_question_names_what_is_special() {

@@ -35,6 +35,10 @@ pub enum UserCommand {
         /// The token stops working after this time, such as `12h` or `30d`. Default: never.
         #[arg(long, value_name = "TIME", value_parser = baton_model::duration::parse)]
         expires: Option<Duration>,
+        /// Limit the role to the nodes whose `owner` or `lessee` is this project. The user can then
+        /// use only Ironic's API. Default with `--replace`: the user's project.
+        #[arg(long, value_name = "NAME")]
+        project: Option<String>,
     },
     /// Delete a user. The user's token or password stops working, the user's running commands
     /// begin no further machine, and the user's rollouts pause.
@@ -53,9 +57,15 @@ pub enum UserCommand {
 
 fn table(wire::Users { users, file_users }: &wire::Users) -> String {
     let row = |user: &wire::User, issued: &str| {
-        cells![user.name, user.role.as_str(), issued, user.expires_at]
+        cells![
+            user.name,
+            user.role.as_str(),
+            issued,
+            user.expires_at,
+            user.project
+        ]
     };
-    let mut rows = vec![cells!["NAME", "ROLE", "ISSUED", "EXPIRES"]];
+    let mut rows = vec![cells!["NAME", "ROLE", "ISSUED", "EXPIRES", "PROJECT"]];
     rows.extend(users.iter().map(|user| row(user, &user.issued_at)));
     rows.extend(file_users.iter().map(|user| row(user, "(htpasswd)")));
     columns(&rows)
@@ -73,14 +83,20 @@ impl UserCommand {
                 role,
                 replace,
                 expires,
+                project,
             } => {
                 let request = wire::UserRequest {
                     name,
                     role: Role::named(&role),
                     replace,
+                    project,
                     expires_in_s: expires.map(|time| time.as_secs().try_into().unwrap_or(u32::MAX)),
                 };
                 let added: wire::UserAdded = report.admin.operator()?.call(USERS, &request).await?;
+                added
+                    .warnings
+                    .iter()
+                    .for_each(|text| baton_terminal::output::warn(text));
                 Ok(report.form.either(&added, added.token.clone()))
             }
             Self::Revoke { report, name, yes } => {

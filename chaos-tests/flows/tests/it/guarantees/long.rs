@@ -22,6 +22,23 @@ fn the_sequences_of_a_few_seeds() {
     }
 }
 
+#[test]
+#[ignore = "slow"]
+fn a_reinstallation_keeps_all_guarantees_whatever_interrupts_it() {
+    let search = Search::new(Defaults::Setup, &[Event::Backup, DEPLOY]);
+    for (event, moment) in Event::all()
+        .into_iter()
+        .flat_map(|one| [1, 2, 8, 16].map(|at| (one, at)))
+    {
+        let path = [
+            (Event::KeepData, Some(moment)),
+            (event, None),
+            (Event::KeepData, None),
+        ];
+        assert!(search.check(&path).is_ok(), "{path:?}");
+    }
+}
+
 /// Whether the events keep all guarantees if they arrive while the undeployment of an erasure waits
 /// for the lock of a deployment.
 fn is_safe_during_erasure(actions: &[Action]) -> bool {

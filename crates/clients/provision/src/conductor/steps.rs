@@ -2,7 +2,7 @@
 //! that it has received, which shows the steps that it has started. baton reads that list first, so
 //! no step runs twice, even if another conductor takes over the node.
 
-use super::{Inner, agent, erasure};
+use super::{Inner, agent, erasure, system_disk};
 use crate::agent::{
     Agent, Command, CommandFailure, CommandReport, CommandState, InstallContainer, NodeDocument,
     WriteImage,
@@ -296,6 +296,10 @@ impl Inner {
             StepDecision::List => return self.list(node, flow).await.map(CallResponse::Steps),
             StepDecision::Begin => {
                 let mut document = self.records.document(node);
+                if flow == Flow::Deploy && system_disk::is_fixed(node) {
+                    self.name_system_disk(node, &agent, &commands, &mut document)
+                        .await?;
+                }
                 let step = match (&*name, &node.interfaces.deploy) {
                     (WRITE_IMAGE, deploy) if *deploy != DeployInterface::CustomAgent => {
                         let Some(arguments) = self.write_arguments(node).await? else {
@@ -341,8 +345,13 @@ impl Inner {
             CommandState::Succeeded(result) => {
                 let has_erased = (flow, &*name) == (Flow::Clean, ERASE_STEP)
                     && self.records.state.read().has(Feature::ErasureRecords);
+                let has_installed = [WRITE_IMAGE, INSTALL_CONTAINER].contains(&&*name)
+                    && self.records.state.read().has(Feature::Reinstallations);
                 let done = match has_erased {
                     true => CallResponse::Erased(self.erasure(node, &agent, result).await?),
+                    false if has_installed => CallResponse::Installed(
+                        self.written_disk(node, &agent, &commands, result).await,
+                    ),
                     false => CallResponse::Done,
                 };
                 self.save_logs_at_the_end(node, flow, &agent).await;

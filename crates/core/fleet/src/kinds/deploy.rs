@@ -8,6 +8,7 @@ mod disk;
 mod finding;
 mod first_boot;
 mod fit;
+mod keep_data;
 mod network;
 mod network_checks;
 mod plan;
@@ -46,6 +47,7 @@ use baton_model::rollout::{Deployment, Stage, Unbootable};
 use baton_model::state::ClusterState;
 use data_encoding::HEXLOWER;
 use plan::Plan;
+use raid::Arrays;
 use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
 use std::sync::Arc;
@@ -53,8 +55,13 @@ use std::sync::Arc;
 /// The key of the digest in `instance_info`, which an undeployment clears.
 const DIGEST: &str = "baton_deploy_digest";
 
-/// Keys of `instance_info` that describe an image, and are wrong for any other.
-const OF_IMAGE: [&str; 7] = [
+/// The key which says that this deployment has destroyed the data of a software RAID.
+const ARRAYS_ERASED: &str = "baton_arrays_erased";
+
+/// Keys of `instance_info` that describe one deployment, and are wrong for any other.
+const OF_IMAGE: [&str; 9] = [
+    ARRAYS_ERASED,
+    keep_data::MARKER,
     "image_checksum",
     "image_os_hash_algo",
     "image_os_hash_value",
@@ -90,6 +97,9 @@ pub fn parse(request: &DeployRequest) -> Result<Deployment, String> {
     let checksum = request.checksum.as_deref();
     let user_data = request.user_data.as_deref();
     let user_data = user_data.map(|text| first_boot::user_data(text, tool));
+    if request.keep_data && request.raid {
+        return Err("`raid` replaces all volumes, so it does not go with `keep_data`.".to_owned());
+    }
     Ok(Deployment {
         image: image.into(),
         checksum: checksum
@@ -97,14 +107,22 @@ pub fn parse(request: &DeployRequest) -> Result<Deployment, String> {
             .map(Into::into),
         ssh_keys: first_boot::ssh_keys(&request.ssh_keys)?,
         has_ignition: tool == FirstBoot::Ignition,
-        overwrite: request.overwrite,
+        overwrite: request.overwrite || request.keep_data,
         canary: request.canary,
         user_data: user_data.transpose()?,
         wait_minutes: request.wait_minutes,
         raid: request.raid,
         facts: ImageFacts::default(),
         unbootable: Vec::new(),
+        keeps_data: request.keep_data,
+        compares_checksum: checksum.and_then(digits).is_some(),
     })
+}
+
+/// Returns a checksum in lower case, unless it is the URL of a checksum file.
+fn digits(checksum: &str) -> Option<String> {
+    let digits = checksum.trim().to_ascii_lowercase();
+    (!digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_hexdigit())).then_some(digits)
 }
 
 /// Returns the keys of `instance_info` for a deployment.
@@ -123,6 +141,9 @@ pub fn instance_info(wanted: &Deployment) -> Map<String, Value> {
     if let Some(checksum) = &wanted.checksum {
         info.insert("image_checksum".to_owned(), json!(checksum));
     }
+    if wanted.keeps_data {
+        info.insert(keep_data::MARKER.to_owned(), true.into());
+    }
     info
 }
 
@@ -137,8 +158,10 @@ pub fn image_warning(
     state: &ClusterState,
     node: &NodeRecord,
     wanted: &Deployment,
+    provided: Provided,
 ) -> Option<String> {
-    let plan = (wanted.overwrite || !node.has_instance()).then(|| Plan::new(state, node, wanted));
+    let plan = || Plan::new(state, node, wanted, Arrays::expected(node, provided));
+    let plan = (wanted.overwrite || !node.has_instance()).then(plan);
     let plan = plan.filter(|plan| plan.refusal().is_none())?;
     plan.warning_after_preview(state, node)
 }
@@ -164,14 +187,17 @@ impl Kind for Deploy {
             return match last {
                 _ if self.is_dry_run => Err(Failure::skipped(format!("it is {activity}"))),
                 // An earlier run has begun it.
-                _ if is_deploying && !has_deployed && self.is_set_in(node) => {
+                _ if is_deploying
+                    && !has_deployed
+                    && self.is_same_image(&node.instance_info.summary_map()) =>
+                {
                     Ok(Step::Enter(Stage::Deploy(Deploying)))
                 }
                 None => Ok(Step::Enter(Stage::Deploy(Busy))),
                 Some(_) => view.wait_for(activity),
             };
         }
-        if node.provision_state == State::Active && self.is_set_in(node) {
+        if node.provision_state == State::Active && self.is_same_image(&node.installed_image()) {
             let started = node.system.as_ref().map(|system| system.started);
             let wait_ms = self
                 .wanted
@@ -214,12 +240,18 @@ impl Kind for Deploy {
         if let Some(cause) = cause_of(&self.wanted.unbootable, node) {
             return Err(cause.into());
         }
-        let plan = Plan::new(view.state, node, &self.wanted);
+        let arrays = match last {
+            Some(Prepared) if has_key(node, ARRAYS_ERASED) => Arrays::Erased,
+            Some(Undeploying | Cleaning) => Arrays::after_cleaning(node, self.provided),
+            _ => Arrays::expected(node, self.provided),
+        };
+        let plan = Plan::new(view.state, node, &self.wanted, arrays);
         if let Some(refusal) = plan.refusal() {
             return Err(refusal.to_string().into());
         }
         if self.is_dry_run {
             let outcome = match self.provided.cleans(node) {
+                _ if self.wanted.keeps_data => "would be reinstalled on the disk of its system",
                 true => "would be erased and deployed",
                 false => "would be deployed without cleaning",
             };
@@ -229,8 +261,8 @@ impl Kind for Deploy {
             return Ok(Step::Report(text, Stage::Unchanged));
         }
         let request = match verb {
-            None => Request::SetInstance(self.patch(node)),
-            Some(Verb::Deploy) => Request::Provision(Verb::Deploy, plan.arguments),
+            None => Request::SetInstance(self.patch(node, arrays)),
+            Some(verb @ (Verb::Deploy | Verb::Rebuild)) => Request::Provision(verb, plan.arguments),
             Some(verb) => Request::verb(verb),
         };
         Ok(Step::Send(request, Stage::Deploy(next)))
@@ -267,9 +299,23 @@ impl Deploy {
     }
 
     fn is_set_in(&self, node: &NodeRecord) -> bool {
-        let info = node.instance_info.summary_map();
+        self.is_same_request(&node.instance_info.summary_map())
+    }
+
+    fn is_same_request(&self, info: &Map<String, Value>) -> bool {
         let is_same = |key| info.get(key) == self.info.get(key);
         is_same(DIGEST) && is_same("image_source")
+    }
+
+    /// The file behind a URL can change. That counts only if the operator has named the new file by
+    /// its checksum. The number of digits stands for the algorithm.
+    fn is_same_image(&self, info: &Map<String, Value>) -> bool {
+        let of = |info: &Map<String, Value>| digits(info.get("image_checksum")?.as_str()?);
+        let both = of(info)
+            .zip(of(&self.info))
+            .filter(|_| self.wanted.compares_checksum);
+        self.is_same_request(info)
+            && both.is_none_or(|(own, given)| own.len() != given.len() || own == given)
     }
 
     /// Waits until the system of an `active` node has reported its start.
@@ -305,7 +351,7 @@ impl Deploy {
         }
         let mut node = node.clone();
         // An undeployment clears `instance_info`, which can have a boot mode.
-        if node.has_instance() {
+        if node.has_instance() && !self.wanted.keeps_data {
             node.instance_info = Json::EMPTY.into();
         }
         self.provided.check_boot_mode(&node)?;
@@ -333,8 +379,19 @@ impl Deploy {
             let error = node.last_error.as_deref();
             return Err(error.unwrap_or(state.as_str()).into());
         }
-        let is_retry =
-            state == State::DeployFailed && node.instance_uuid.is_none() && self.is_set_in(node);
+        if self.wanted.keeps_data {
+            return self.choose_without_cleaning(node, has_port, last);
+        }
+        let has_data = state == State::DeployFailed && has_key(node, keep_data::MARKER);
+        if has_data && !overwrites {
+            return Err(Failure::skipped(
+                "its reinstallation has failed; --keep-data repeats it, and --overwrite erases its data",
+            ));
+        }
+        let is_retry = state == State::DeployFailed
+            && node.instance_uuid.is_none()
+            && self.is_set_in(node)
+            && !has_data;
         let has_instance = node.has_instance() && !is_retry;
         if has_instance && !overwrites {
             return Err(Failure::skipped(
@@ -375,25 +432,64 @@ impl Deploy {
         })
     }
 
-    fn patch(&self, node: &NodeRecord) -> Value {
+    /// Like [`Self::choose`], for a deployment that keeps the data disks.
+    fn choose_without_cleaning(
+        &self,
+        node: &NodeRecord,
+        has_port: bool,
+        last: Option<DeployStage>,
+    ) -> Result<(Option<Verb>, DeployStage), Failure> {
+        check_node(node)?;
+        let verb = match node.provision_state {
+            State::Active | State::DeployFailed => Verb::Rebuild,
+            State::Available if !node.has_instance() => Verb::Deploy,
+            state => {
+                let text = format!(
+                    "it is {state}, and --keep-data takes only machines that are active, available or deploy failed"
+                );
+                return Err(Failure::skipped(text));
+            }
+        };
+        if !has_port && PowerDriver::of(node).has_bmc() {
+            return Err(NO_PORT.into());
+        }
+        Ok(match last == Some(Prepared) && self.is_set_in(node) {
+            true => (Some(verb), Deploying),
+            false => (None, Prepared),
+        })
+    }
+
+    fn patch(&self, node: &NodeRecord, arrays: Arrays) -> Value {
         let old = node.instance_info.summary_map();
         let path = |key: &str| format!("/instance_info/{key}");
         let stale = OF_IMAGE.into_iter().filter(|key| old.contains_key(*key));
         let removed = stale.map(|key| json!({"op": "remove", "path": path(key)}));
-        let added = self.info.iter();
+        let mut info = self.info.clone();
+        let has_root = raid::has_software_root(&raid::volumes(&node.target_raid_config));
+        if arrays == Arrays::Erased && has_root && self.wanted.raid {
+            info.insert(ARRAYS_ERASED.to_owned(), true.into());
+        }
+        let added = info.iter();
         let added =
             added.map(|(key, value)| json!({"op": "add", "path": path(key), "value": value}));
         removed.chain(added).collect()
     }
 }
 
+fn has_key(node: &NodeRecord, key: &str) -> bool {
+    node.instance_info.summary_map().contains_key(key)
+}
+
 /// Describes what a deployment does to the disks of a node, for a preview.
-pub(crate) fn effect(node: &NodeRecord, provided: Provided) -> String {
+pub(crate) fn effect(node: &NodeRecord, provided: Provided, keeps_data: bool) -> String {
+    if keeps_data {
+        return keep_data::EFFECT.to_owned();
+    }
     let condition = node
         .has_instance()
         .then_some("if its instance is destroyed, ");
-    let raid =
-        raid::wanted(node).map(|_| "; but --raid destroys the data of the disks that it uses");
+    let raid = raid::wanted(node, Arrays::expected(node, provided))
+        .map(|_| "; but --raid destroys the data of the disks that it uses");
     let effect = Effect::of_deployment(node, provided);
     format!(
         "{}{effect}{}",

@@ -8,6 +8,7 @@ mod login;
 mod matching;
 mod plan;
 mod ports;
+mod relocation;
 mod row;
 mod trial;
 
@@ -76,6 +77,9 @@ impl Planner {
             let text = "no known CA has issued the certificate of the BMC";
             return Err(format!("{text}; accept it with `--trust {sha256}`").into());
         }
+        if let Some(node) = before.as_deref().filter(|_| entry.moves) {
+            relocation::check(&self.detector, node, &plan.login).await?;
+        }
         let has_new_hardware = plan.has_new_hardware;
         let verify = self.verify(&runner, plan, found.warning);
         let node = trials.run(&wanted, before.as_deref(), verify).await?;
@@ -85,7 +89,7 @@ impl Planner {
         if self.logins_only {
             return Ok(());
         }
-        if is_check_due {
+        if is_check_due || before.is_some_and(|node| self.checks(&node)) {
             self.check_hardware(&runner, node, &wanted).await?;
         }
         let record = runner.record(node)?;
@@ -205,8 +209,16 @@ impl Planner {
                 send_all(runner, node, new.creations).await?;
                 runner.report("its inventory and properties stay until its next inspection");
             }
+        } else if self.checks_hardware && can_be_inspected(&record) {
+            // A disk or memory can be new.
+            let again = Inspect {
+                planner: self,
+                is_forced: true,
+            };
+            runner.run(node, &again).await?;
         }
-        send_all(runner, node, vec![ports::end_of_check()]).await
+        let end = ports::is_check_due(&record).then(ports::end_of_check);
+        send_all(runner, node, Vec::from_iter(end)).await
     }
 
     /// Returns why `verb` has not left the node `manageable`.

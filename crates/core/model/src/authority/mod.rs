@@ -59,6 +59,28 @@ fn objects<'a, 'b>(
     }
 }
 
+/// Returns the paths of the values that a node loses if it gets this owner and this lessee.
+#[must_use]
+pub fn lost_at_handover(
+    old: &NodeRecord,
+    owner: Option<&str>,
+    lessee: Option<&str>,
+) -> Vec<String> {
+    let mut new = old.clone();
+    (new.owner, new.lessee) = (owner.map(Into::into), lessee.map(Into::into));
+    if let Some(forget) = handover::forget_instance_info(old, &new) {
+        forget.apply(&mut new);
+    }
+    let (before, after) = (
+        old.instance_info.summary_map(),
+        new.instance_info.summary_map(),
+    );
+    let keys = before.keys().filter(|key| !after.contains_key(*key));
+    let mut paths = Vec::from_iter(keys.map(|key| format!("instance_info/{key}")));
+    paths.extend(handover::forget_values(old, &mut new));
+    paths
+}
+
 /// Extends `command` so that it records `caller` as the author of the values that the command sets.
 /// Returns the values among them that only operators may set. `caller` is the project of the API
 /// user, or `None` for a user who may change all nodes. If the command removes a project as a

@@ -7,10 +7,12 @@ mod erasure;
 mod node;
 mod record;
 mod steps;
+mod system;
 #[cfg(test)]
 mod tests;
 
 pub use count::{Missing, counted, missing};
 pub use effect::Effect;
-pub use record::{AgentErasure, Disk, DiskRecord, ERASE_STEP, ErasureRecord, Fate};
+pub use record::{AgentErasure, Disk, DiskRecord, ERASE_STEP, ErasureRecord, Fate, SystemDisk};
 pub use steps::CleaningSteps;
+pub use system::{NoSystemDisk, SAME_DISK, find_system_disk};

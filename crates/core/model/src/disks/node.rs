@@ -1,15 +1,32 @@
 //! What a node says and stores about the disks of its machine.
 
-use super::record::{DiskRecord, ErasureRecord};
+use super::record::{DiskRecord, ErasureRecord, SystemDisk};
 use crate::hardware::DeployInterface;
 use crate::hardware::root_device::choice::{Hints, matches};
+use crate::json::Json;
+use crate::machine::Flow;
 use crate::node::provision::ProvisionState::{
     Active, Adopting, Available, CleanHold, CleanWait, Cleaning, Deleting, Deploying, Rescue,
 };
 use crate::node::ramdisk::is_live;
 use crate::node::record::NodeRecord;
-use serde_json::Value;
+use serde_json::{Map, Value};
 use std::sync::Arc;
+
+/// The keys of `instance_info` that tell one installation from another. `apply` uses them.
+const OF_INSTALLATION: [&str; 5] = [
+    "baton_deploy_digest",
+    "boot_iso",
+    "image_checksum",
+    "image_os_hash_value",
+    "image_source",
+];
+
+fn named_image(node: &NodeRecord) -> Map<String, Value> {
+    let mut info = node.instance_info.summary_map();
+    info.retain(|key, _| OF_INSTALLATION.contains(&key.as_str()));
+    info
+}
 
 /// The entries of `skip_block_devices`.
 pub(super) fn skip_hints(node: &NodeRecord) -> Vec<Hints> {
@@ -36,6 +53,57 @@ impl NodeRecord {
     #[must_use]
     pub fn last_erasure(&self) -> Option<&ErasureRecord> {
         self.disks.as_ref()?.erasure.as_ref()
+    }
+
+    /// Returns the disk that has the system, if the deployment has recorded it.
+    #[must_use]
+    pub fn system_disk(&self) -> Option<&SystemDisk> {
+        self.disks.as_ref()?.system.as_ref()
+    }
+
+    /// Returns the keys of `instance_info` that describe what the machine runs, without an edit
+    /// that waits for a rebuild. Empty until a deployment has succeeded.
+    #[must_use]
+    pub fn installed_image(&self) -> Map<String, Value> {
+        match self
+            .disks
+            .as_ref()
+            .and_then(|one| one.installed_image.as_ref())
+        {
+            Some(installed) => installed.to_map(),
+            None if self.runs_image() => named_image(self),
+            None => Map::new(),
+        }
+    }
+
+    fn runs_image(&self) -> bool {
+        let state = self.provision_state;
+        !state.is_vacant() && state != Deleting && Flow::of(state) != Some(Flow::Deploy)
+    }
+
+    /// Updates the system's disk and image after the record has changed from `old`. `apply` runs
+    /// this code.
+    pub(crate) fn follow_system(&mut self, old: &Self) {
+        let stored = self
+            .disks
+            .as_ref()
+            .and_then(|one| one.installed_image.as_ref());
+        if !self.runs_image() {
+            if stored.is_some() {
+                self.edit_disks(|disks| disks.installed_image = None);
+            }
+        } else if old.runs_image() && old.instance_info != self.instance_info {
+            let installed = old.installed_image();
+            // An adopted machine has no image in its record until somebody describes it.
+            let is_pending = !installed.is_empty() && installed != named_image(self);
+            let installed = is_pending.then(|| Json::from_map(&installed));
+            self.edit_disks(|disks| disks.installed_image = installed);
+        }
+        let is_gone =
+            self.provision_state == Available || !self.has_instance() && !self.has_intact_system;
+        if is_gone && self.system_disk().is_some() {
+            self.edit_disks(|disks| disks.system = None);
+        }
     }
 
     /// Whether the node has `skip_block_devices`.

@@ -79,6 +79,20 @@ pub struct DiskRecord {
     pub erasure: Option<ErasureRecord>,
     /// Whether that erasure was owed, and the node has not been `available` since.
     pub skips_next_erasure: bool,
+    /// The disk to which the last deployment has written its image.
+    pub system: Option<SystemDisk>,
+    /// The keys of `instance_info` that describe the installed image, if an edit has changed them
+    /// and no deployment has followed.
+    pub installed_image: Option<Json>,
+}
+
+/// The disk that has the system of a machine.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SystemDisk {
+    /// As at the deployment.
+    pub disk: Disk,
+    /// With its extension; empty if unknown.
+    pub wwn: Box<str>,
 }
 
 /// What happens to a disk. Stored in the log: append variants only.

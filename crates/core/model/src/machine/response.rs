@@ -109,6 +109,9 @@ pub enum CallResponse {
     /// Response to `RunStep` with `deploy.erase_devices`.
     #[serde(serialize_with = "Since::<8>::variant")]
     Erased(Box<crate::disks::AgentErasure>),
+    /// Response to `RunStep` with a step that installs the system: its disk, if the agent names it.
+    #[serde(serialize_with = "Since::<8>::variant")]
+    Installed(Option<Box<crate::disks::SystemDisk>>),
 }
 
 impl CallResponse {

@@ -8,8 +8,13 @@ use crate::state::ClusterState;
 /// The key in the body that has the name of the user's role.
 pub const ROLE: &str = "role";
 
+/// The key that has the project of a user who belongs to one.
+pub const PROJECT: &str = "project";
+
+/// Whether this is an administrator of the site.
 pub(super) fn is_admin(object: &Object) -> bool {
     object.kind == Kind::User
+        && !object.fields().contains_key(PROJECT)
         && object
             .fields()
             .get(ROLE)

@@ -154,6 +154,9 @@ pub struct HostFacts {
     /// How its configuration file differs from the options in effect.
     #[serde(with = "crate::level::Since::<7>")]
     pub unapplied: Option<UnappliedFile>,
+    /// How often it has started within the last hour without an orderly stop before.
+    #[serde(with = "crate::level::Since::<8>")]
+    pub crashes: u8,
 }
 
 /// Why the configuration file of a conductor is not in effect.

@@ -85,12 +85,32 @@ fn text(value: &Value) -> Option<String> {
 
 /// Returns the file name of an image's URL, or the name of an image in Glance. This request needs
 /// no login, and the other parts of a URL can contain credentials or a signature.
-fn image_name(source: &str) -> Option<String> {
+pub(super) fn image_name(source: &str) -> Option<String> {
     let url = Url::split(source.trim());
     let is_url = !url.prefix.is_empty() || !url.path.is_empty();
     let path = if is_url { url.path } else { url.host };
     let file = path.split(['#', ';']).next()?.rsplit('/').next()?;
     text(&file.into())
+}
+
+pub(super) fn image_source(info: &Value) -> Option<&str> {
+    info["image_source"]
+        .as_str()
+        .or_else(|| info["boot_iso"].as_str())
+}
+
+fn disks_of(node: &NodeRecord, inventory: &Inventory) -> Vec<wire::DiskDetails> {
+    let known = serde_json::json!(node.disks.as_ref().map(|disks| &disks.known));
+    let inspected = inventory.disks.as_array().filter(|all| !all.is_empty());
+    let all = inspected.or(known.as_array()).into_iter().flatten();
+    let disk = |disk: &Value| {
+        Some(wire::DiskDetails {
+            model: text(&disk["model"]),
+            serial: text(&disk["serial"]),
+            size: number(&disk["size"])?,
+        })
+    };
+    all.filter_map(disk).take(DISKS_MAX).collect()
 }
 
 /// Prefers the properties to the inventory, because operators can correct them. The exception
@@ -112,8 +132,8 @@ fn details(
         disk_bytes.extend(number(&properties["local_gb"]).map(|gb| gb.saturating_mul(1 << 30)));
     }
     let instance = Value::Object(node.instance_info.summary_map());
-    let source = instance["image_source"].as_str();
-    let source = source.or_else(|| instance["boot_iso"].as_str());
+    let installed = Value::Object(node.installed_image());
+    let source = image_source(&installed).or_else(|| image_source(&instance));
     let (bmc, system_id) = match bmc_target(node) {
         // The URL would lead to another machine.
         Ok(BmcTarget::Ipmi(bmc)) if bmc.bridge.is_some() => (None, None),
@@ -176,6 +196,9 @@ fn details(
         memory_mb: number(&properties["memory_mb"])
             .or_else(|| number(&inventory.memory["physical_mb"])),
         disk_bytes,
+        disks: disks_of(node, &inventory),
+        owner: node.owner.clone(),
+        lessee: node.lessee.clone(),
         image: source.and_then(image_name),
         problems: found.iter().map(|one| one.kind.description()).collect(),
         attention: explained.collect(),

@@ -66,7 +66,7 @@ fn each_selected(
         .check(impact)
         .map_err(AdminError::of_select)?;
     let (now, mut slip) = (admin.ports.env.clock.wall(), None);
-    let mut expected = selector.expected();
+    let mut expected = selector.expected(state);
     for node in selector.candidates(state) {
         expected.observe(state, node);
         if selector.matches(state, node, now) {
@@ -75,7 +75,7 @@ fn each_selected(
             visit(state, node);
         }
     }
-    if let Some(text) = expected.ambiguity() {
+    if let Some(text) = selector.ambiguity(state) {
         return Err(AdminError::of_select(text));
     }
     let skipped = skips_unknown.then(|| expected.skip_names()).flatten();
@@ -87,7 +87,7 @@ fn each_selected(
         state.node_count(),
         skipped
             .or(warning)
-            .or(selector.warning())
+            .or(selector.warning(state))
             .or_else(|| selector.unused_term(state)),
     ))
 }

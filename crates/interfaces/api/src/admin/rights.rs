@@ -50,6 +50,11 @@ impl Right {
         identity: &Identity,
         is_local: bool,
     ) -> Result<(), ApiError> {
+        if self.action != PUBLIC && matches!(identity, Identity::Person(one) if one.is_project_user)
+        {
+            let text = "A user of a project can use only the Bare Metal API, for example with `baremetal`.";
+            return Err(ApiError::new(StatusCode::FORBIDDEN, text));
+        }
         let action = if is_local {
             self.local_action
         } else {

@@ -4,6 +4,7 @@
 //! first eight characters of a UUID, a host range (`node[01-40]`) and an address block (a subnet of
 //! BMCs in CIDR notation). The dashboard, its URL and the command line use the same syntax.
 
+mod image;
 mod index;
 mod pattern;
 mod search;
@@ -36,9 +37,8 @@ const RANGES_MAX: usize = 20_000;
 /// A pattern with fewer digits fits some UUID by chance: `db*` fits one in 256.
 const UUID_DIGITS_MIN: usize = 4;
 
-/// The deprecated filter key for `conductor`. In Ironic, the `owner` of a node is a project, so the
-/// key is accepted only where it cannot mean a project. Otherwise a user who expects Ironic's
-/// meaning could power other people's machines on or off.
+/// The key for the project that owns a node. It is also the former key for `conductor`, and keeps
+/// that meaning for values that fit no node's project.
 const DEPRECATED_KEY: &str = "owner";
 const AMBIGUOUS_OWNER: &str = "`owner` may mean the conductor or the project of a node; write `conductor` for the conductor. \
                        `baremetal node list --owner` lists the nodes of a project";
@@ -108,8 +108,8 @@ struct NodeFilter {
     /// The patterns that contain host ranges.
     ranges: Vec<HostRange>,
     is_negated: bool,
-    /// Whether the filter uses the deprecated key for `conductor`.
-    is_deprecated: bool,
+    /// For `owner`: whether it stands for `conductor`. Computed when the first node is matched.
+    means_conductor: OnceLock<bool>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,6 +132,9 @@ enum FilterKey {
     Driver,
     Error,
     Find,
+    Image,
+    Owner,
+    Lessee,
     /// Compares the time that the node has been in its provision state with this duration.
     Age(Duration),
 }
@@ -147,7 +150,13 @@ impl FilterKey {
     const fn is_free_form(self) -> bool {
         matches!(
             self,
-            Self::Rack | Self::Conductor | Self::Group | Self::Class | Self::Driver
+            Self::Rack
+                | Self::Conductor
+                | Self::Group
+                | Self::Class
+                | Self::Driver
+                | Self::Owner
+                | Self::Lessee
         )
     }
 
@@ -192,8 +201,10 @@ impl FilterKey {
             Self::Class => node.resource_class.as_deref().unwrap_or("none").to_owned(),
             Self::Driver => node.driver.to_string(),
             Self::Error => node.last_error.as_deref().unwrap_or_default().to_owned(),
-            // Ages are compared as durations, and the other two have several values.
-            Self::Age(_) | Self::Protection | Self::Find => String::new(),
+            Self::Owner => node.owner.as_deref().unwrap_or("none").to_owned(),
+            Self::Lessee => node.lessee.as_deref().unwrap_or("none").to_owned(),
+            // Ages are compared as durations, and the others have several values.
+            Self::Age(_) | Self::Protection | Self::Find | Self::Image => String::new(),
         }
     }
 
@@ -226,13 +237,16 @@ impl FilterKey {
             | Self::Driver
             | Self::Error
             | Self::Find
+            | Self::Image
+            | Self::Owner
+            | Self::Lessee
             | Self::Age(_) => Vec::new(),
         };
         all.into_iter().map(|one| one.replace(' ', "-")).collect()
     }
 }
 
-const KEYS: [(&str, FilterKey); 18] = [
+const KEYS: [(&str, FilterKey); 21] = [
     ("state", FilterKey::State),
     ("power", FilterKey::Power),
     ("fault", FilterKey::Fault),
@@ -251,6 +265,9 @@ const KEYS: [(&str, FilterKey); 18] = [
     ("driver", FilterKey::Driver),
     ("error", FilterKey::Error),
     ("find", FilterKey::Find),
+    ("image", FilterKey::Image),
+    (DEPRECATED_KEY, FilterKey::Owner),
+    ("lessee", FilterKey::Lessee),
 ];
 
 impl Matcher {
@@ -320,7 +337,7 @@ impl Matcher {
     /// Returns the terms that each must match at least one node, because a term without a match is
     /// probably a typo. These terms are the names without `*`, and the values of negated free-form
     /// filters, such as `r1` in `rack!=r1`.
-    pub(super) fn expected(&self) -> Expected {
+    pub(super) fn expected(&self, state: &ClusterState) -> Expected {
         let names = self.names.iter();
         let marks = names
             .clone()
@@ -329,23 +346,40 @@ impl Matcher {
             .tests
             .iter()
             .filter(|test| test.is_negated && test.of.is_free_form());
-        let values = tests.flat_map(|test| test.wanted.iter().map(|wanted| (test.of, wanted)));
+        let values =
+            tests.flat_map(|test| test.wanted.iter().map(|wanted| (test.key(state), wanted)));
         // `none` is valid even if no node has it, as in `conductor=none`.
         let values = values.filter(|(_, wanted)| *wanted != "none");
-        let former = self.tests.iter().filter(|test| test.is_deprecated);
         Expected {
             names: names.cloned().collect(),
             marks: marks.collect(),
             values: values.map(|(of, wanted)| (of, wanted.clone())).collect(),
-            former: former.flat_map(|test| test.wanted.clone()).collect(),
-            is_misread: false,
         }
     }
 
     /// Returns a warning if the selector uses the deprecated key.
-    pub(super) fn warning(&self) -> Option<String> {
-        let is_former = self.tests.iter().any(|test| test.is_deprecated);
-        is_former.then(|| format!("`{DEPRECATED_KEY}=` is now called `conductor=`"))
+    pub(super) fn warning(&self, state: &ClusterState) -> Option<String> {
+        let is_former = self.tests.iter().any(|test| test.key(state) != test.of);
+        is_former.then(|| {
+            format!(
+                "no node has such a project, so this `{DEPRECATED_KEY}=` counts as `conductor=`"
+            )
+        })
+    }
+
+    /// Returns an error message if `owner` fits both a project and a conductor.
+    pub(super) fn ambiguity(&self, state: &ClusterState) -> Option<&'static str> {
+        let mut tests = self
+            .tests
+            .iter()
+            .filter(|test| test.key(state) == FilterKey::Owner);
+        let has_host = |test: &NodeFilter| {
+            state
+                .conductors()
+                .values()
+                .any(|one| test.matches(&one.host))
+        };
+        tests.any(has_host).then_some(AMBIGUOUS_OWNER)
     }
 
     /// Returns the patterns that are matched against UUIDs. A pattern is used for UUIDs only if it
@@ -467,15 +501,13 @@ impl NodeFilter {
                 wanted: Vec::new(),
                 ranges: Vec::new(),
                 is_negated: !is_older,
-                is_deprecated: false,
+                means_conductor: OnceLock::new(),
             });
         }
         let (key, value) = word.split_once('=').unwrap_or((word, ""));
         let (key, is_negated) = key
             .strip_suffix('!')
             .map_or((key, false), |key| (key, true));
-        let is_deprecated = key == DEPRECATED_KEY;
-        let key = if is_deprecated { "conductor" } else { key };
         let known = KEYS.iter().find(|(name, _)| *name == key);
         let (_, of) = *known.ok_or_else(|| {
             let names = KEYS.map(|(name, _)| name).join(", ");
@@ -483,9 +515,7 @@ impl NodeFilter {
         })?;
         let value = value.to_lowercase();
         let (mut wanted, mut ranges) = (Vec::new(), Vec::new());
-        // Values of the deprecated key `owner` are also compared with projects, to detect
-        // ambiguity. Projects have no host ranges, so none are parsed for that key.
-        if of.has_ranges() && !is_deprecated {
+        if of.has_ranges() {
             for one in split_list(&value) {
                 ranges.extend(HostRange::parse(one)?);
                 wanted.push(one.to_owned());
@@ -506,18 +536,33 @@ impl NodeFilter {
             let values = values.join(", ");
             return Err(format!("invalid {key} '{wrong}'; use one of {values}"));
         }
-        if is_deprecated && is_negated && wanted.iter().any(|wanted| wanted == "none") {
-            // `owner!=none` matches nearly every node if `owner` means the conductor, but perhaps
-            // no node if it means the project.
-            return Err(AMBIGUOUS_OWNER.to_owned());
+        // With an empty shell variable, `image!=` would select the finished machines too.
+        if of == FilterKey::Image && wanted.iter().any(String::is_empty) {
+            return Err("`image=` needs a file name, a URL, a checksum or `none`".to_owned());
         }
         Ok(Self {
             of,
             wanted,
             ranges,
             is_negated,
-            is_deprecated,
+            means_conductor: OnceLock::new(),
         })
+    }
+
+    /// Returns the key that the filter stands for.
+    fn key(&self, state: &ClusterState) -> FilterKey {
+        let means_conductor = || {
+            let has_none = self.wanted.iter().any(|wanted| wanted == "none");
+            let mut projects = state.nodes().filter_map(|node| node.owner.as_deref());
+            !(has_none && self.is_negated
+                || projects.any(|project| has_none || self.matches(project)))
+        };
+        match self.of {
+            FilterKey::Owner if *self.means_conductor.get_or_init(means_conductor) => {
+                FilterKey::Conductor
+            }
+            key => key,
+        }
     }
 
     fn fits(&self, state: &ClusterState, node: &NodeRecord, now: WallMs) -> bool {
@@ -530,12 +575,15 @@ impl NodeFilter {
             let mut wanted = self.wanted.iter();
             return wanted.any(|text| search::finds(text, state, node)) != self.is_negated;
         }
+        if self.of == FilterKey::Image {
+            return image::fits(&self.wanted, node) != self.is_negated;
+        }
         if self.of == FilterKey::Protection {
             let all = node.protections();
             let has_one = all.iter().any(|one| self.matches(one.kind.as_str()));
             return (has_one || all.is_empty() && self.matches("none")) != self.is_negated;
         }
-        self.matches(&self.of.value(state, node)) != self.is_negated
+        self.matches(&self.key(state).value(state, node)) != self.is_negated
     }
 
     fn matches(&self, has: &str) -> bool {
@@ -551,9 +599,6 @@ pub(super) struct Expected {
     /// The names that could also be a MAC address, a BMC address or a UUID prefix.
     marks: Vec<(String, MachineIdent)>,
     values: Vec<(FilterKey, String)>,
-    /// Values given with the deprecated key for `conductor`.
-    former: Vec<String>,
-    is_misread: bool,
 }
 
 impl Expected {
@@ -575,19 +620,6 @@ impl Expected {
             let range = HostRange::parse(wanted).ok().flatten();
             !glob_matches(wanted, &has) && !range.is_some_and(|range| range.matches(&has))
         });
-        if let Some(project) = node.owner.as_deref().filter(|_| !self.former.is_empty()) {
-            let project = project.to_lowercase();
-            // If any node belongs to a project, `owner=none` could also mean the nodes without a
-            // project.
-            let mut former = self.former.iter();
-            self.is_misread |=
-                former.any(|wanted| wanted == "none" || glob_matches(wanted, &project));
-        }
-    }
-
-    /// Returns an error message if `owner` is ambiguous in this selector.
-    pub(super) fn ambiguity(&self) -> Option<&'static str> {
-        self.is_misread.then_some(AMBIGUOUS_OWNER)
     }
 
     /// Stops expecting the names that no node had, and returns a warning about them.
@@ -700,7 +732,7 @@ mod tests {
             "colour=red",
             "rack[1-",
             ",",
-            "owner!=none",
+            "image!=",
             "state=activ",
             "power!=of",
             "age>soon",

@@ -64,6 +64,8 @@ pub(super) enum NodeProblem<'a> {
     FailedInUse(&'static str),
     NotVerified,
     Health(Health),
+    /// Critical health that has begun together with that of other machines in the rack.
+    RackHealth,
     Log,
     /// The deploy agent does not call in this provision state.
     Boot(&'static str),
@@ -243,6 +245,7 @@ impl NodeProblem<'_> {
             Self::NotVerified => "not manageable yet".to_owned(),
             Self::Log => "critical event in the log of the BMC".to_owned(),
             Self::Health(health) => format!("hardware health {}", health.as_str()),
+            Self::RackHealth => "hardware health Critical at the same time".to_owned(),
         }
     }
 
@@ -267,6 +270,7 @@ impl NodeProblem<'_> {
             | Self::Boot(state) => format!("state={}", state.replace(' ', "-")),
             Self::NotVerified => "state=enroll error!=".to_owned(),
             Self::Log => "event=critical".to_owned(),
+            Self::RackHealth => Self::Health(Health::Critical).select(),
             Self::Health(health) => {
                 format!("health={} maintenance=no", health.as_str().to_lowercase())
             }
@@ -291,6 +295,7 @@ impl NodeProblem<'_> {
             Self::Boot(_) => &["abort"],
             Self::SilentSystem => &["reboot"],
             Self::Health(_) => &["set-maintenance"],
+            Self::RackHealth => &["soft-off", "emergency-off"],
             Self::Silent => &["sync"],
             Self::Held(HoldReason::Restore, _) | Self::FailedIntact(_) => &["adopt"],
             Self::Protected(ProtectionKind::Erasure) => &["erase"],
@@ -377,6 +382,9 @@ impl NodeProblem<'_> {
             }
             Self::Log => {
                 "`baton node NAME` and the node history show the event. This ends after a day, or when the log is cleared."
+            }
+            Self::RackHealth => {
+                "Check the cooling and the power of the rack first; `baton node NAME` shows the sensors. If it overheats, shut its machines down, or run `baton power off --emergency rack=RACK`."
             }
             Self::Health(_) => {
                 "`baton node NAME` shows the sensors that are not OK. Repair the machine, or set the node to maintenance until then."

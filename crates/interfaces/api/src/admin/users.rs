@@ -7,8 +7,9 @@ use super::typed::{JsonBody, JsonReply, JsonResult};
 use super::{Admin, AdminState, rights};
 use crate::http::error::ApiError;
 use crate::http::identity::Identity;
-use crate::http::identity::users::{NAME_CHARS_MAX, expiry_of, issue, role_of};
+use crate::http::identity::users::{NAME_CHARS_MAX, expiry_of, issue, project_of, role_of};
 use crate::http::out::time;
+use crate::options::Auth;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use baton_admin_types::{self as wire, Role};
@@ -65,6 +66,7 @@ async fn file_users(caller: &Caller) -> Vec<wire::User> {
         issued_at: String::new(),
         expires_at: None,
         paused_rollouts: Vec::new(),
+        project: None,
     };
     valid.map(describe).collect()
 }
@@ -97,6 +99,7 @@ fn describe(user: &Arc<Object>) -> wire::User {
         issued_at: time(user.updated_at.unwrap_or(user.created_at)).unwrap_or_default(),
         expires_at: expiry_of(user).and_then(time),
         paused_rollouts: Vec::new(),
+        project: project_of(user),
     }
 }
 
@@ -142,10 +145,42 @@ pub(super) async fn list(
     Ok(JsonReply::of(&wire::Users { users, file_users }))
 }
 
+fn check_name(kind: &str, name: &str) -> Result<(), AdminError> {
+    let is_name = name.len() <= NAME_CHARS_MAX
+        && name.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && name
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"-_.@".contains(&byte));
+    is_name.then_some(()).ok_or_else(|| {
+        AdminError::bad(format!(
+            "The name of a {kind} has 1 to {NAME_CHARS_MAX} ASCII letters, digits and `-_.@`, and begins with a letter or a digit."
+        ))
+    })
+}
+
+/// Returns how the user of a project can reach other machines with this conductor's options. A new
+/// user changes none of them, because agents and scripts depend on them.
+fn open_ways(caller: &Caller) -> Vec<String> {
+    let options = caller.cluster.options();
+    let ways = [
+        (
+            matches!(options.auth, Auth::NoAuth),
+            "the API needs no login, so this user can do everything without the token; set `auth_strategy`",
+        ),
+        (
+            options.agent_networks.is_empty() && !options.auth.has_projects(),
+            "whoever reaches the API can pose as the deploy agent of a booting machine; set `agent_networks` in [deploy]",
+        ),
+    ];
+    let open = ways.into_iter().filter(|(is_open, _)| *is_open);
+    open.map(|(_, text)| text.to_owned()).collect()
+}
+
 /// `POST /admin/v1/users`
 pub(super) async fn add(
     State(admin): AdminState,
     identity: Identity,
+    caller: Caller,
     body: JsonBody<wire::UserRequest>,
 ) -> JsonResult<wire::UserAdded> {
     let wire::UserRequest {
@@ -153,21 +188,17 @@ pub(super) async fn add(
         role,
         replace,
         expires_in_s,
+        project,
     } = body.parse(r#"{"name": "<name>", "role": "reader"}"#)?;
     let users = users(&admin, &identity).await?;
     admin.needs(Feature::Users, "Adding users")?;
     if expires_in_s.is_some() {
         admin.needs(Feature::Revocations, "An expiry")?;
     }
-    let is_name = name.len() <= NAME_CHARS_MAX
-        && name.starts_with(|first: char| first.is_ascii_alphanumeric())
-        && name
-            .bytes()
-            .all(|byte| byte.is_ascii_alphanumeric() || b"-_.@".contains(&byte));
-    if !is_name {
-        return Err(AdminError::bad(format!(
-            "The name of a user has 1 to {NAME_CHARS_MAX} ASCII letters, digits and `-_.@`, and begins with a letter or a digit."
-        )));
+    check_name("user", &name)?;
+    if let Some(project) = &project {
+        admin.needs(Feature::ProjectUsers, "A user of a project")?;
+        check_name("project", project)?;
     }
     if role == Role::Other {
         let roles = Role::ALL.map(Role::as_str).join(", ");
@@ -187,12 +218,14 @@ pub(super) async fn add(
         return Err(AdminError::conflict(text));
     });
     let rank = |role| Role::ALL.iter().position(|known| *known == role);
-    let is_demoted = rank(role) < rank(role_of(&object));
+    let former = project_of(&object);
+    let project = project.or_else(|| former.clone());
+    let is_demoted = rank(role) < rank(role_of(&object)) || replace && project != former;
     if is_demoted {
         keep_an_admin(&admin, &object)?;
     }
     let expiry = expires_in_s.map(|seconds| WallMs(env.clock.wall().0 + 1000 * u64::from(seconds)));
-    let token = issue(&mut object, role, expiry, &*env.entropy);
+    let token = issue(&mut object, role, project.as_deref(), expiry, &*env.entropy);
     let command = match replace {
         true => ObjectCommand::Replace {
             expect: object.revision,
@@ -205,7 +238,14 @@ pub(super) async fn add(
     } else {
         commit(&admin, Command::Object(command)).await?;
     }
-    Ok(JsonReply::of(&wire::UserAdded { name, role, token }))
+    let warnings = project.as_ref().map(|_| open_ways(&caller));
+    Ok(JsonReply::of(&wire::UserAdded {
+        name,
+        role,
+        token,
+        project,
+        warnings: warnings.unwrap_or_default(),
+    }))
 }
 
 /// `DELETE /admin/v1/users/{user}`

@@ -738,20 +738,23 @@ async fn the_former_word_for_a_conductor_selects_nothing_that_may_mean_a_project
     assert_eq!(select("conductor=rack-1").await, (200, one.clone(), false));
     assert_eq!(select("owner=rack-1").await, (200, one.clone(), true));
     assert_eq!(select("owner=none").await, (200, none.clone(), true));
-    assert_eq!(select("owner!=none").await.0, 400);
+    assert_eq!(select("owner!=none").await, (200, none.clone(), false));
 
     let patch = json!([{"op": "add", "path": "/owner", "value": "Rack-9"}]);
     world.patch("/v1/nodes/one", patch).await.expect(200);
     assert_eq!(select("owner=rack-1").await, (200, one.clone(), true));
-    assert_eq!(select("owner!=rack-1").await, (200, none, true));
-    for word in [
-        "owner=rack-9",
-        "owner=rack-*",
-        "owner!=rack-9",
-        "owner=none",
+    assert_eq!(select("owner!=rack-1").await, (200, none.clone(), true));
+    for (word, names) in [
+        ("owner=rack-9", &one),
+        ("owner!=none", &one),
+        ("lessee=none", &one),
+        ("owner!=rack-9", &none),
+        ("owner=none", &none),
+        ("lessee=rack-9", &none),
     ] {
-        assert_eq!(select(word).await.0, 400, "{word}");
+        assert_eq!(select(word).await, (200, names.clone(), false), "{word}");
     }
+    assert_eq!(select("owner=rack-*").await.0, 400);
     assert_eq!(select("conductor!=none").await, (200, one, false));
 }
 

@@ -1,11 +1,13 @@
 //! The disk of a plan: the one that the agent will write the image to, by the last inspection.
 
 use super::finding::Finding;
+use super::raid::{has_software_root, volumes};
+use baton_model::disks::{NoSystemDisk, find_system_disk};
 use baton_model::hardware::root_device::choice::{Choice, Hints, choose, hints_in, impossible};
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::text::one_line;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// The agent adds a partition of this size for the config drive (`partition_utils.py`).
 const CONFIG_DRIVE_BYTES: u64 = 64 << 20;
@@ -81,11 +83,61 @@ impl RootDisk {
                     "the WWN in the root device hints has neither 16 nor 32 digits; without such a disk, the deployment fails after erasing",
                 ))
             }
+            _ if may_miss_root_volume(node) => Some(Finding::doubt(
+                "the image may go to another disk than the root volume of its software RAID; `--raid` writes that volume if it is the only one or if the deployment cleans the disks, and `--keep-data` if it has the present system",
+            )),
             _ => None,
         };
         let text = format!("{rule}: {result}");
         Self {
             text,
+            entry,
+            is_new: false,
+            problem,
+        }
+    }
+
+    /// Returns the disk of a reinstallation that keeps the other disks. The conductor chooses by
+    /// what the agent finds then, but the running system is down by that time.
+    pub(super) fn of_system(node: &NodeRecord, inventory: &Value) -> Self {
+        let disks = inventory["disks"].as_array().into_iter().flatten();
+        let disks = Vec::from_iter(disks.filter(|disk| disk["size"].is_u64()));
+        let is_from_agent = disks
+            .iter()
+            .all(|disk| text(&disk["name"]).starts_with("/dev/"));
+        // A BMC has other names for the disks, and an inspection can be older than the volumes.
+        let is_comparable =
+            is_from_agent && !has_volumes(node) || hints_of_instance(node).is_none();
+        let (entry, problem) = match (node.system_disk(), find_system_disk(node, inventory)) {
+            (Some(system), _) => {
+                let disk = &system.disk;
+                (
+                    json!({"size": disk.size, "model": disk.model, "serial": disk.serial}),
+                    None,
+                )
+            }
+            (None, Ok(entry)) => (entry.clone(), None),
+            (None, Err(cause @ NoSystemDisk::Several)) if is_comparable => {
+                (Value::Null, Some(Finding::certain(cause.to_string())))
+            }
+            (None, Err(_)) => (
+                Value::Null,
+                Some(Finding::doubt(
+                    "baton has no record of the disk of its system; unless it has a single disk, or a root device hint that fits one disk, it stops its system and fails without writing",
+                )),
+            ),
+        };
+        let result = match entry["serial"].as_str().filter(|serial| !serial.is_empty()) {
+            _ if entry.is_null() => "unknown".to_owned(),
+            Some(_) => format!(
+                "{}, serial {}",
+                describe_disk(&entry),
+                text(&entry["serial"])
+            ),
+            None => describe_disk(&entry),
+        };
+        Self {
+            text: format!("that of the system: {result}"),
             entry,
             is_new: false,
             problem,
@@ -105,7 +157,7 @@ impl RootDisk {
         };
         Self {
             text,
-            entry: serde_json::json!({"size": bytes}),
+            entry: json!({"size": bytes}),
             is_new: true,
             problem: never.map(Finding::certain),
         }
@@ -143,6 +195,20 @@ fn hints_of(node: &NodeRecord) -> Option<Hints> {
     hints_in(&instance_info, &node.properties.to_map())
 }
 
+fn hints_of_instance(node: &NodeRecord) -> Option<Hints> {
+    hints_in(&node.instance_info.summary_map(), &node.properties.to_map())
+}
+
+/// Whether the agent has to choose between an existing software RAID and other disks by itself.
+fn may_miss_root_volume(node: &NodeRecord) -> bool {
+    let names_array = |hints: Hints| {
+        hints
+            .get("name")
+            .is_some_and(|name| text(name).contains("/dev/md"))
+    };
+    has_software_root(&volumes(&node.raid_config)) && !hints_of(node).is_some_and(names_array)
+}
+
 fn has_broken_wwn(hints: &Hints) -> bool {
     let values = hints
         .iter()
@@ -152,7 +218,7 @@ fn has_broken_wwn(hints: &Hints) -> bool {
 }
 
 fn has_volumes(node: &NodeRecord) -> bool {
-    !super::raid::volumes(&node.raid_config).is_empty()
+    !volumes(&node.raid_config).is_empty()
 }
 
 fn text(value: &Value) -> String {

@@ -4,7 +4,8 @@
 use super::disk::RootDisk;
 use super::finding::Finding;
 use super::network::Network;
-use super::{first_boot, fit, raid};
+use super::raid::{self, Arrays};
+use super::{first_boot, fit, keep_data};
 use baton_model::nic::stored_inventory;
 use baton_model::node::record::NodeRecord;
 use baton_model::rollout::Deployment;
@@ -19,19 +20,43 @@ pub(super) struct Plan {
     /// The arguments of the provision request. They are complete unless a finding is certain.
     pub(super) arguments: Map<String, Value>,
     pub(super) findings: Vec<Finding>,
+    /// The volumes that `--raid` creates, whether or not it is given.
+    pub(super) volumes: Option<Vec<Value>>,
+    arrays: Arrays,
+    keeps_data: bool,
 }
 
 impl Plan {
-    /// A preview has the default `wanted`, because the image is not known yet.
-    pub(super) fn new(state: &ClusterState, node: &NodeRecord, wanted: &Deployment) -> Self {
+    /// Returns the plan of a preview, for which the image is not known yet.
+    pub(super) fn of_preview(
+        state: &ClusterState,
+        node: &NodeRecord,
+        keeps_data: bool,
+        arrays: Arrays,
+    ) -> Self {
+        let wanted = Deployment {
+            keeps_data,
+            ..Deployment::default()
+        };
+        Self::new(state, node, &wanted, arrays)
+    }
+
+    pub(super) fn new(
+        state: &ClusterState,
+        node: &NodeRecord,
+        wanted: &Deployment,
+        arrays: Arrays,
+    ) -> Self {
         let mut findings = Vec::new();
         let inventory = stored_inventory(state, node.id).unwrap_or_else(|error| {
             findings.push(Finding::doubt("its inventory was not compared").with(error.to_string()));
             Value::Null
         });
 
-        let volumes = raid::wanted(node).filter(|_| wanted.raid);
-        let disk = match &volumes {
+        let volumes = raid::wanted(node, arrays).filter(|_| !wanted.keeps_data);
+        let created = volumes.as_ref().filter(|_| wanted.raid);
+        let disk = match created {
+            _ if wanted.keeps_data => RootDisk::of_system(node, &inventory),
             Some(volumes) => RootDisk::of_volumes(node, volumes),
             None => RootDisk::of(node, &inventory),
         };
@@ -50,13 +75,21 @@ impl Plan {
             arguments
                 .extend(needed(drive, &mut findings).map(|drive| ("configdrive".into(), drive)));
         }
-        let steps = volumes.and_then(|volumes| needed(raid::steps(node, &volumes), &mut findings));
+        let mut steps =
+            created.and_then(|volumes| needed(raid::steps(node, volumes), &mut findings));
+        if wanted.keeps_data {
+            steps = Some(keep_data::steps());
+            findings.extend(keep_data::finding(state, node));
+        }
         arguments.extend(steps.map(|steps| ("deploy_steps".into(), steps)));
         Self {
             disk,
             network,
             arguments,
             findings,
+            volumes,
+            arrays,
+            keeps_data: wanted.keeps_data,
         }
     }
 
@@ -67,8 +100,8 @@ impl Plan {
 
     /// Returns the findings that a preview shows. If `--raid` could replace the disks, it has none
     /// about them.
-    pub(super) fn findings_without_request(&self, may_get_volumes: bool) -> Vec<Finding> {
-        let of_disk = self.disk.finding(None).filter(|_| may_get_volumes);
+    pub(super) fn findings_without_request(&self) -> Vec<Finding> {
+        let of_disk = self.disk.finding(None).filter(|_| self.volumes.is_some());
         let all = self
             .findings
             .iter()
@@ -82,8 +115,8 @@ impl Plan {
         state: &ClusterState,
         node: &NodeRecord,
     ) -> Option<String> {
-        let preview = Self::new(state, node, &Deployment::default());
-        let shown = preview.findings_without_request(raid::wanted(node).is_some());
+        let preview = Self::of_preview(state, node, self.keeps_data, self.arrays);
+        let shown = preview.findings_without_request();
         let new = self
             .findings
             .iter()

@@ -3,14 +3,15 @@
 use super::disk::RootDisk;
 use super::finding::Finding;
 use super::plan::Plan;
-use super::raid;
+use super::raid::Arrays;
 use super::site::{ConductorHosts, Site};
 use baton_admin_types::{DeployPlan, DeployPreview, FailureCause};
 use baton_model::boot_report::has_port;
+use baton_model::hardware::Provided;
 use baton_model::node::identity::names_lead_to_two_bmcs;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::machine::Machines;
-use baton_model::rollout::{Deployment, Unbootable};
+use baton_model::rollout::Unbootable;
 use baton_model::state::ClusterState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,15 +36,16 @@ pub fn preview(
     conductors: &ConductorHosts,
     nodes: &[Arc<NodeRecord>],
     limit: usize,
+    provided: Provided,
+    keeps_data: bool,
 ) -> DeployPreview {
     let (site, mut causes) = (Site::new(state, conductors), BTreeMap::new());
     let (mut machines, mut with_raid) = (Vec::new(), Vec::new());
     for node in nodes {
-        let plan = Plan::new(state, node, &Deployment::default());
-        let volumes = raid::wanted(node);
-        with_raid.extend(volumes.as_ref().map(|_| node.label()));
+        let plan = Plan::of_preview(state, node, keeps_data, Arrays::expected(node, provided));
+        with_raid.extend(plan.volumes.as_ref().map(|_| node.label()));
         let mut findings = site.findings(node);
-        findings.extend(plan.findings_without_request(volumes.is_some()));
+        findings.extend(plan.findings_without_request());
         findings
             .iter()
             .for_each(|one| add(&mut causes, one, node.label()));
@@ -54,7 +56,9 @@ pub fn preview(
             machines.push(DeployPlan {
                 node: node.label(),
                 disk: plan.disk.text,
-                disk_with_raid: volumes.map(|all| RootDisk::of_volumes(node, &all).text),
+                disk_with_raid: plan
+                    .volumes
+                    .map(|all| RootDisk::of_volumes(node, &all).text),
                 port,
                 address,
             });

@@ -1,9 +1,11 @@
 //! Creates the RAID volumes of `target_raid_config` in a deployment, before the image is written.
 
-use baton_model::hardware::RaidInterface;
+use baton_model::disks::{Effect, Fate};
+use baton_model::hardware::{Provided, RaidInterface};
 use baton_model::json::Json;
 use baton_model::machine::BootMode;
 use baton_model::node::boot::wanted_mode;
+use baton_model::node::provision::ProvisionState::{Available, DeployFailed};
 use baton_model::node::record::NodeRecord;
 use serde_json::{Value, json};
 
@@ -17,8 +19,41 @@ pub(super) fn volumes(config: &Json) -> Vec<Value> {
     }
 }
 
-/// Returns the volumes that the operator wants, unless the machine has volumes of these levels.
-pub(super) fn wanted(node: &NodeRecord) -> Option<Vec<Value>> {
+/// Whether a deployment destroys the data of a machine's software RAID, with or without `--raid`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Arrays {
+    Erased,
+    Kept,
+}
+
+impl Arrays {
+    pub(super) fn after_cleaning(node: &NodeRecord, provided: Provided) -> Self {
+        match Effect::of_cleaning(node, provided).on(&json!({"name": "/dev/md0"})) {
+            Fate::Erased | Fate::Tables => Self::Erased,
+            Fate::Kept | Fate::Unknown => Self::Kept,
+        }
+    }
+
+    /// For a deployment that has not begun.
+    pub(super) fn expected(node: &NodeRecord, provided: Provided) -> Self {
+        match node.provision_state {
+            Available | DeployFailed => Self::Kept,
+            // A cleaning that is running is not that of this deployment.
+            state if state.is_working() || state.is_waiting() => Self::Kept,
+            _ => Self::after_cleaning(node, provided),
+        }
+    }
+}
+
+pub(super) fn has_software_root(volumes: &[Value]) -> bool {
+    let mut all = volumes.iter();
+    all.any(|one| one["controller"] == "software" && one["is_root_volume"] == true)
+}
+
+/// Returns the volumes that `--raid` creates: those that the operator wants, unless the machine has
+/// volumes of these levels. The agent knows the root volume of a software RAID only in the boot
+/// that has created it. So such a RAID is created again, if that destroys no further data.
+pub(super) fn wanted(node: &NodeRecord, arrays: Arrays) -> Option<Vec<Value>> {
     let (wanted, made) = (
         volumes(&node.target_raid_config),
         volumes(&node.raid_config),
@@ -26,7 +61,12 @@ pub(super) fn wanted(node: &NodeRecord) -> Option<Vec<Value>> {
     let count = |all: &[Value], level| all.iter().filter(|one| one["raid_level"] == level).count();
     let mut levels = wanted.iter().map(|one| one["raid_level"].clone());
     let is_due = levels.any(|level| count(&made, level.clone()) < count(&wanted, level));
-    is_due.then_some(wanted)
+    let is_renewed = has_software_root(&wanted)
+        && wanted.iter().all(|one| one["controller"] == "software")
+        && (arrays == Arrays::Erased || wanted.len().max(made.len()) == 1)
+        && !node.skips_disks()
+        && steps(node, &wanted).is_ok();
+    (is_due || is_renewed).then_some(wanted)
 }
 
 /// Returns `deploy_steps` for the provision request, which create the `wanted` volumes.

@@ -6,6 +6,8 @@ mod networks;
 mod user_data;
 
 use super::plan::Plan;
+use super::raid::Arrays;
+use baton_model::hardware::Provided;
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
 use baton_model::node::record::NodeRecord;
@@ -78,6 +80,34 @@ fn object(kind: Kind, id: Uuid, body: &Value) -> Stored {
 fn plan(node: &NodeRecord, objects: Vec<Stored>, wanted: &Deployment) -> (ClusterState, Plan) {
     let stored = [Stored::Node(Arc::new(node.clone()))];
     let state = ClusterState::restore(stored.into_iter().chain(objects));
-    let plan = Plan::new(&state, node, wanted);
+    let plan = Plan::new(&state, node, wanted, Arrays::Kept);
     (state, plan)
+}
+
+#[test]
+fn no_deployment_cleans_or_chooses_a_disk_where_data_was_to_be_kept() {
+    use super::{Deploy, State, Verb, instance_info};
+    let kind = |keeps_data, overwrite| Deployment {
+        keeps_data,
+        overwrite,
+        ..Deployment::default()
+    };
+    let (plain, erasing, keeping) = (kind(false, false), kind(false, true), kind(true, true));
+    for (state, wanted, expected) in [
+        (State::DeployFailed, &plain, None),
+        (State::DeployFailed, &erasing, Some(Some(Verb::Delete))),
+        (State::DeployFailed, &keeping, Some(None)),
+        (State::Manageable, &keeping, None),
+        (State::CleanFailed, &keeping, None),
+    ] {
+        let mut node = node();
+        node.provision_state = state;
+        node.instance_info = Json::from_map(&instance_info(&keeping)).into();
+        let deploy = Deploy::new(Arc::new(wanted.clone()), Provided::default(), false);
+        assert_eq!(
+            deploy.choose(&node, true, None).ok().map(|(verb, _)| verb),
+            expected,
+            "{state}"
+        );
+    }
 }

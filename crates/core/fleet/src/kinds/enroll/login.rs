@@ -134,6 +134,65 @@ impl BmcAccess {
         })
     }
 
+    /// Gives a verified node the address and the password of its row. It keeps its other settings,
+    /// and the UUID of its machine.
+    pub(super) async fn moved(
+        detector: &Detector,
+        wanted: &Wanted,
+        node: &NodeRecord,
+        trust: &Trust,
+        found: &mut Found,
+    ) -> Result<Self, String> {
+        let own = bmc_target(node).map_err(|error| error.to_string())?;
+        let protocol = protocol_of(&own).filter(|own| wanted.protocols().contains(own));
+        let protocol =
+            protocol.ok_or("the row has another BMC and another protocol than the node")?;
+        let (stored, key) = (node.driver_info.to_map(), |name: &str| {
+            format!("{}_{name}", word(protocol))
+        });
+        let mut given = wanted.info(protocol);
+        given.extend(
+            wanted
+                .username
+                .as_deref()
+                .map(|name| (key("username"), name.into())),
+        );
+        given.extend(
+            wanted
+                .password
+                .as_ref()
+                .map(|own| (key("password"), own.expose().as_str().into())),
+        );
+        given.extend(
+            node.system_uuid()
+                .map(|uuid| (own.system_uuid_key().to_owned(), serde_json::json!(uuid))),
+        );
+        let mut info = stored.clone();
+        info.remove("ipmi_port");
+        info.extend(given.clone());
+        let mut kept = info.clone();
+        passwords::edit(&stored, &mut kept, |key| given.contains_key(key));
+        if let Some(lost) = info.keys().find(|key| !kept.contains_key(*key)) {
+            return Err(format!(
+                "for the new address, the row also needs driver_info/{lost}"
+            ));
+        }
+        let (_, mut info, service) = detect(detector, vec![(protocol, info)], found).await?;
+        (found.protocol, found.certificate) = (Some(protocol), service.certificate);
+        found.warning =
+            Some("moves to the new address only if its own machine responds there".to_owned());
+        if let Some(sha256) = untrusted(found) {
+            check_changed(sha256, trust)?;
+            info.insert(CERTIFICATE_KEY.into(), sha256.into());
+        }
+        Ok(Self {
+            protocol,
+            info,
+            unaccepted: None,
+            has_no_fallback: false,
+        })
+    }
+
     async fn from_row(
         detector: &Detector,
         wanted: &Wanted,

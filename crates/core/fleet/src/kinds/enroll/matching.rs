@@ -2,7 +2,7 @@
 //!
 //! A row belongs to the node with its BMC. Failing that, it belongs to an *unverified* node (one
 //! that has never logged in to a BMC) with its name, UUID or MAC address, so that a corrected file
-//! can correct the address.
+//! can correct the address. A row with a password can also move the verified node of its name.
 
 use super::address::lacks_prefix;
 use super::fields::{OF_USERS, differs};
@@ -42,6 +42,8 @@ pub struct Entry {
     pub(super) wanted: Result<Wanted, String>,
     /// The node, if it exists.
     pub(super) node: Option<NodeId>,
+    /// Whether that node is verified, and has another BMC address than the row.
+    pub(super) moves: bool,
 }
 
 impl From<Entry> for Item<Entry> {
@@ -171,6 +173,7 @@ impl Matcher {
         let own = own.or_else(|| bmc.map(default_name));
         let (mut name, mut node) = (own.unwrap_or_else(|| row.place.to_string()), None);
         let bmc = bmc.map(authority).unwrap_or_default();
+        let mut moves = false;
         let wanted = row.machine.and_then(|machine| {
             let wanted = Wanted::new(machine, defaults)?;
             let found = self.find(state, &wanted, &row.place)?;
@@ -188,10 +191,11 @@ impl Matcher {
                 self.warnings.insert(NO_PREFIX.to_owned());
             }
             if let Some(found) = found {
+                moves = is_verified(&found) && has_other_bmc(&found, &wanted);
                 if wanted.name.is_none() && (found.name.is_some() || is_verified(&found)) {
                     name = found.label().into();
                 }
-                if is_verified(&found) && has_other_credentials(&found, &wanted) {
+                if is_verified(&found) && !moves && has_other_credentials(&found, &wanted) {
                     self.other_credentials.push(name.clone());
                 }
                 for field in OF_USERS {
@@ -210,6 +214,7 @@ impl Matcher {
             bmc,
             wanted,
             node,
+            moves,
         }
     }
 
@@ -250,11 +255,20 @@ impl Matcher {
         let mut others = named.iter().filter_map(|(_, node)| *node);
         let node = by_bmc.as_ref();
         let node = node.or_else(|| others.find(|node| !is_verified(node)));
+        let namesake = named[0].1.filter(|one| {
+            wanted.name.is_some() && one.system_uuid().is_some() && has_other_bmc(one, wanted)
+        });
+        let can_move = node.is_none() && namesake.is_some();
+        let node = node.or(namesake.filter(|_| wanted.password.is_some()));
         for (what, other) in named {
             if let Some(other) = other.filter(|other| node.is_none_or(|own| own.id != other.id)) {
                 let other = other.label();
+                let advice = match can_move && node.is_none() {
+                    true => "; to move it to this address, give the row its password",
+                    false => "",
+                };
                 return Err(format!(
-                    "the {what} belongs to node {other}, which has another BMC"
+                    "the {what} belongs to node {other}, which has another BMC{advice}"
                 ));
             }
         }
@@ -307,6 +321,18 @@ impl Matcher {
         };
         Ok(found.map(|(_, node)| Arc::clone(node)))
     }
+}
+
+/// Whether a row names another BMC than the node has.
+fn has_other_bmc(node: &NodeRecord, wanted: &Wanted) -> bool {
+    let other = |own: BmcTarget| {
+        let protocol = protocol_of(&own)?;
+        let mut info = node.driver_info.to_map();
+        info.retain(|key, _| key != "ipmi_port");
+        info.extend(wanted.info(protocol));
+        Some(Address::of(&own) != Address::of(&target(protocol, &info).ok()?))
+    };
+    bmc_target(node).ok().and_then(other) == Some(true)
 }
 
 /// Whether the row has a user name or a password that the node does not use.

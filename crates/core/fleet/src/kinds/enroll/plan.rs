@@ -11,6 +11,7 @@ use crate::differences;
 use baton_admin_types::{Certificate, EnrollAction, EnrollMachine};
 use baton_inventory::Protocol;
 use baton_model::boot_report::has_port;
+use baton_model::driver::passwords::is_same_target;
 use baton_model::driver::redfish::CERTIFICATE_KEY;
 use baton_model::hardware::{
     Enabled, InspectInterface, Provided, Slot, Validation, bmc_target, validate,
@@ -48,6 +49,8 @@ pub struct Planner {
     pub retries_logins: bool,
     /// Whether a row ends when its node is verified.
     pub logins_only: bool,
+    /// Whether the hardware of enrolled machines is read again.
+    pub checks_hardware: bool,
 }
 
 /// What has to be done for a row before its node is verified and inspected.
@@ -87,7 +90,12 @@ impl Planner {
                 "{address} is the address of the node's system; add a column for the BMC"
             ));
         }
-        let login = BmcAccess::new(&self.detector, wanted, node, &self.trust, found).await?;
+        let login = match node.filter(|_| entry.moves) {
+            Some(node) => {
+                BmcAccess::moved(&self.detector, wanted, node, &self.trust, found).await?
+            }
+            None => BmcAccess::new(&self.detector, wanted, node, &self.trust, found).await?,
+        };
         let repeated = node.filter(|node| node.driver_info.to_map() == login.info);
         if let Some(error) = repeated.filter(|_| !self.retries_logins).and_then(refusal) {
             return Err(error);
@@ -181,6 +189,12 @@ impl Planner {
             && !has_failed
             && !is_enrolling(node)
             && !ports::is_check_due(node)
+            && !self.checks(node)
+    }
+
+    /// Whether the request has the hardware of this enrolled node read again.
+    pub(super) fn checks(&self, node: &NodeRecord) -> bool {
+        self.checks_hardware && ports::is_inspected_by_bmc(node)
     }
 }
 
@@ -297,7 +311,11 @@ fn patch(
     if stored != login.info {
         // The API removes a password whose target changes, unless the same patch sets it.
         let password = format!("{}_password", word(login.protocol));
-        let sets = |key: &str| key == password && wanted.password.is_some();
+        let uuid = bmc_target(node).ok().map(|own| own.system_uuid_key());
+        let is_lost = |key: &str| {
+            Some(key) == uuid && is_verified(node) && !is_same_target(key, &stored, &login.info)
+        };
+        let sets = |key: &str| key == password && wanted.password.is_some() || is_lost(key);
         for (key, value) in &login.info {
             if stored.get(key) != Some(value) || sets(key) {
                 patch.push(add(&path_of(key), value));

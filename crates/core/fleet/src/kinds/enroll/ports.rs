@@ -29,7 +29,7 @@ pub(super) fn end_of_check() -> Request {
     Request::Patch(json!([{"op": "remove", "path": pointer("/extra", CHECK_DUE)}]))
 }
 
-fn is_inspected_by_bmc(node: &NodeRecord) -> bool {
+pub(super) fn is_inspected_by_bmc(node: &NodeRecord) -> bool {
     node.interfaces.inspect == InspectInterface::Redfish && node.inspection_finished_at.is_some()
 }
 

@@ -58,6 +58,7 @@ causes! {
         Quota "quota",
         HungDirectory "hung_directory",
         DamagedData "damaged_data",
+        Crashes "crashes",
     }
     Some("rollout") => {
         RolloutStopped "rollout_stopped",
@@ -76,6 +77,7 @@ causes! {
         PowerFailure "power_failure",
         FailedOperation "failed_operation",
         Health "health",
+        RackHealth "rack_health",
         EventLog "event_log",
         StuckBoot "stuck_boot",
         SilentSystem "silent_system",
@@ -104,6 +106,7 @@ impl Cause {
             | Node::FailedInUse(_)
             | Node::NotVerified => Self::FailedOperation,
             Node::Health(_) => Self::Health,
+            Node::RackHealth => Self::RackHealth,
             Node::Log => Self::EventLog,
             Node::Boot(_) => Self::StuckBoot,
             Node::SilentSystem => Self::SilentSystem,

@@ -16,6 +16,9 @@ const CERTIFICATE_DAYS_MIN: i64 = 30;
 /// At this age, a daily backup has failed at least once.
 const OLD_BACKUP_DAYS: u64 = 2;
 
+/// One crash can be a power cut, and a second one its aftermath.
+const CRASHES_MIN: u8 = 3;
+
 /// Returns one problem for each cause, with the hosts that it affects.
 pub(super) fn problems(report: &ClusterReport, state: &ClusterState) -> Vec<Problem> {
     let mut problems: Vec<(Cause, Problem)> = Vec::new();
@@ -204,7 +207,7 @@ fn host(member: &MemberReport, report: &ClusterReport) -> Vec<Finding> {
             0 => "certificate expires within a day".to_owned(),
             _ => format!("certificate expires within {} days", days + 1),
         };
-        let help = "Run `baton setup --renew` there, or replace your own certificate files. No restart is needed.";
+        let help = "Run `baton setup --renew` there, or replace your own certificate files; `baton doctor` names the file. No restart is needed.";
         found.push((Cause::Certificate, what, help));
     }
     if let Some(days @ OLD_BACKUP_DAYS..) = own.backup_days {
@@ -215,6 +218,11 @@ fn host(member: &MemberReport, report: &ClusterReport) -> Vec<Finding> {
         let help =
             "`journalctl -u baton-backup` there shows why. `baton setup --backup` makes one now.";
         found.push((Cause::Backup, what, help));
+    }
+    if own.crashes >= CRASHES_MIN {
+        let what = format!("conductor crashed {} times within an hour", own.crashes);
+        let help = "`journalctl -u baton` there shows why, and `journalctl -k` a lack of memory. After the repair, `systemctl restart baton` ends this.";
+        found.push((Cause::Crashes, what, help));
     }
     if own.is_dnsmasq_stopped {
         let help = "Machines cannot boot from the network through this conductor. Run `systemctl start baton-dnsmasq` there.";

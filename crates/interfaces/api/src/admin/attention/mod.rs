@@ -6,6 +6,7 @@
 
 mod cause;
 mod conductors;
+mod racks;
 mod storage;
 
 use super::reported::Reported;
@@ -274,8 +275,12 @@ fn make_exact(problem: &mut Problem, state: &ClusterState, now: WallMs, may_scan
 
 fn scan(state: &ClusterState, reported: &Reported, now: WallMs) -> Scanned {
     let (mut general, mut others) = (Groups::new(), Groups::new());
+    let together = racks::failing_together(state);
     for node in state.nodes() {
-        for finding in findings(state, node, reported, now) {
+        for mut finding in findings(state, node, reported, now) {
+            if matches!(finding.kind, NodeProblem::Health(_)) && together.contains(&node.id) {
+                finding.kind = NodeProblem::RackHealth;
+            }
             match finding.kind {
                 NodeProblem::Stale(_) => {}
                 kind if is_general(kind) => add(&mut general, node, &finding),
@@ -338,6 +343,9 @@ pub(super) async fn register(registry: &mut Registry, admin: &Arc<Admin>) {
             *count += problem.count;
         }
     }
+    // Alert rules for `health` are older than `rack_health`, and still cover its machines.
+    let of_racks = counts[Cause::RackHealth.name()];
+    *counts.entry(Cause::Health.name()).or_default() += of_racks;
     let help = "What `baton status` lists, by cause: the number of machines, conductors, rollouts or events";
     on_scrape(registry, move |out| {
         out.gauges("baton_attention", help, "cause", counts.clone())

@@ -79,6 +79,9 @@ impl Checked {
         if request.wait_minutes.is_some() {
             admin.needs(Feature::SystemReports, "Waiting for the installed system")?;
         }
+        if request.keep_data {
+            admin.needs(Feature::Reinstallations, "Keeping the data disks")?;
+        }
         let unable = "This conductor does not deploy: run `baton setup`, or set `[deploy] listen`.";
         let images = admin
             .ports
@@ -94,7 +97,7 @@ impl Checked {
         sample.properties = first.properties.clone();
         sample.instance_info = Json::from_map(&deploy::instance_info(&wanted)).into();
         let at_once = bulk.at_once.clamp(1, AT_ONCE_MAX);
-        let widens = query.widen && !request.overwrite && !request.canary && !request.dry_run;
+        let widens = query.widen && !wanted.overwrite && !request.canary && !request.dry_run;
         let widened = widens.then(|| site_limit(caller, nodes).max(at_once));
         let (mut rollout, mut widening) = (None, None);
         if request.detach {
@@ -174,6 +177,7 @@ impl Checked {
             let facts = &mut self.wanted.facts;
             facts.bytes = facts.bytes.filter(|_| state.has(Feature::DeployPlans));
             facts.is_iso &= state.has(Feature::IsoImages);
+            self.wanted.compares_checksum &= state.has(Feature::Reinstallations);
         }
         let machines = &*caller.admin.ports.machines;
         self.wanted.unbootable = deploy::twins(&state, machines, &self.nodes).await;
@@ -181,7 +185,9 @@ impl Checked {
         let wanted = Arc::new(self.wanted);
         blocking(|| {
             for node in self.nodes.iter().filter(|_| !self.is_dry_run) {
-                if let Some(warning) = deploy::image_warning(&state, node, &wanted) {
+                if let Some(warning) =
+                    deploy::image_warning(&state, node, &wanted, caller.provided())
+                {
                     operation.report(node, &warning);
                 }
             }

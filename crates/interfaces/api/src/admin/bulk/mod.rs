@@ -160,6 +160,7 @@ pub(super) async fn preview(
     // Other previews work without the Bare Metal API.
     let provided = match action {
         Action::Release => caller?.provided(),
+        Action::Deploy => caller.map(|one| one.provided()).unwrap_or_default(),
         _ => Provided::default(),
     };
     blocking(|| describe(&admin, provided, &records, action, &query))
@@ -211,9 +212,16 @@ fn describe(
         digest: plan.digest(),
         deploy: (action == Action::Deploy).then(|| {
             let conductors = ConductorHosts::of(&admin.ports.cluster.report());
-            kinds::deploy::preview(records, &conductors, &plan.nodes, limit.min(PLANS_MAX))
+            kinds::deploy::preview(
+                records,
+                &conductors,
+                &plan.nodes,
+                limit.min(PLANS_MAX),
+                provided,
+                query.keep_data,
+            )
         }),
-        effects: action.effects(records, &plan.nodes, provided),
+        effects: action.effects(records, &plan.nodes, provided, query.keep_data),
         refusals: Some(action.refusals(records, &plan.nodes)),
         warning: plan.warning,
         as_of: records

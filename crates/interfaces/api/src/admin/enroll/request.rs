@@ -59,7 +59,7 @@ impl Request {
         let body: EnrollRequest = serde_json::from_slice(body).map_err(|_| {
             AdminError::bad(
                 "Send `file` in base64, and optionally the texts `username`, `password` and `rack`, the lists \
-                 `trust` and `trust_changed`, the number `as_of`, and the flags `retry_logins`, `logins_only` and `lines`.",
+                 `trust` and `trust_changed`, the number `as_of`, and the flags `retry_logins`, `check_hardware`, `logins_only` and `lines`.",
             )
         })?;
         admin.needs(Feature::Enrollment, "Enrolling from a file")?;
@@ -118,6 +118,7 @@ impl Request {
                 trust,
                 retries_logins: body.retry_logins,
                 logins_only: body.logins_only,
+                checks_hardware: body.check_hardware,
             },
             confirmed: confirmed.with_preview(body.as_of),
             wants_lines: body.lines,

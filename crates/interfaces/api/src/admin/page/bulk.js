@@ -10,6 +10,10 @@ import { LIFECYCLE } from './lifecycle.js';
 import { follow } from './progress.js';
 
 const NAMES = 20;
+/** The defaults of `BulkRequest`. */
+export const [AT_ONCE, FAILURES] = [50, 5];
+/** The actions that stop running systems at that pace. A deployment has fields for its own. */
+const STOPPING = ['soft-off', 'soft-reboot', 'off', 'reboot', 'release', 'erase', 'rescue'];
 const NO_SHUTDOWN = 'The operating system is not shut down, so unsaved data is lost.';
 
 /**
@@ -19,12 +23,13 @@ const NO_SHUTDOWN = 'The operating system is not shut down, so unsaved data is l
 
 /**
  * Adds `fields` to the dialog of an action. `submit` is called if the user agrees.
- * @typedef {(plan: BulkPreview) => { fields: (Node | string)[], submit: (send: Send) => Promise<void> }} Form
+ * @typedef {(plan: BulkPreview, select: string) => { fields: (Node | string)[], submit: (send: Send) => Promise<void> }} Form
  */
 
 /**
  * @typedef {{ title: string, note?: string, yes?: string, did?: string, first?: string }} Texts
- * @typedef {Texts & { name: string, role: Role, needsReason?: boolean, isPaced?: boolean, form?: Form, query?: string } & Dangers} Action
+ * @typedef {Texts & { name: string, role: Role, needsReason?: boolean, isPaced?: boolean, form?: Form, query?: Query } & Dangers} Action
+ * @typedef {(fields: Partial<BulkRequest>) => string} Query
  * @typedef {{ isEmergency?: boolean, destroys?: boolean }} Dangers
  */
 
@@ -81,8 +86,23 @@ export const listed = (names, total = names.length) =>
  */
 export const selector = (names) => `${names.join(',')},`;
 
+/**
+ * How many machines in use go down at once, and what stops the action.
+ * @type {(plan: BulkPreview, atOnce: number, failures: number) => string}
+ */
+export const pace = ({ active, matching }, atOnce, failures) => {
+  if (active === 0 || matching < 2) return '';
+  const limit = `It stops after ${count(failures + 1)} ${failures ? 'failures' : 'failure'}.`;
+  const end = failures + 1 >= matching ? 'No number of failures stops it.' : limit;
+  return `Of ${machines(active)} in use, up to ${count(Math.min(active, atOnce))} can be down at once. ${end}`;
+};
+
+/** @type {(plan: BulkPreview) => string[]} */
+export const effects = (plan) =>
+  (plan.effects ?? []).map(({ cause, nodes }) => `${nodes.length < plan.matching ? listed(nodes) : ''} ${capitalized(cause)}.`);
+
 /** @type {(plan: BulkPreview, action: Action) => HTMLElement[]} */
-const question = (plan, { note, isPaced }) => {
+const question = (plan, { name, note, isPaced }) => {
   const counts = { active: plan.active, protected: plan.protected, 'in maintenance': plan.in_maintenance, locked: plan.locked };
   const special = Object.entries(counts).flatMap(([word, n]) => (n > 0 ? `${count(n)} ${word}` : []));
   return [
@@ -91,7 +111,9 @@ const question = (plan, { note, isPaced }) => {
     plan.skipped > 0 && `Skipped because they are in maintenance or leak: ${count(plan.skipped)}.`,
     note,
     isPaced && 'Starts are paced for each rack.',
-    ...(plan.effects ?? []).map(({ cause, nodes }) => `${nodes.length < plan.matching ? listed(nodes) : ''} ${capitalized(cause)}.`),
+    STOPPING.includes(name) && pace(plan, AT_ONCE, FAILURES),
+    // Those of a deployment depend on its form.
+    ...(name === 'deploy' ? [] : effects(plan)),
     ...(plan.refusals ?? []).map(({ cause, nodes }) => `This will fail for ${listed(nodes)} ${capitalized(cause)}`),
   ]
     .filter(Boolean)
@@ -118,7 +140,7 @@ export const run = async (action, select, onStart, chosen = new Set()) => {
   // A name can also be the BMC address of another node.
   const other = chosen.size > 0 && plan.names.find((one) => !chosen.has(one));
   if (other) return trouble(`The selected names also match ${other}. Rename one of the nodes.`);
-  const form = action.form?.(plan);
+  const form = action.form?.(plan, select);
   const agreed = await confirm(`${title}?`, [...question(plan, action), ...(form?.fields ?? [])], yes, Boolean(needsReason));
   if (!agreed) return undefined;
   onStart?.();
@@ -130,8 +152,10 @@ export const run = async (action, select, onStart, chosen = new Set()) => {
     reason: needsReason ? agreed : undefined,
   };
   /** @type {Send} */
-  const send = (fields, warning) =>
-    follow({ ...action, warning }, `/admin/v1/bulk/${name}${action.query ?? ''}`, { ...body, ...fields }, plan.matching);
+  const send = (fields, warning) => {
+    const path = `/admin/v1/bulk/${name}${action.query?.(fields ?? {}) ?? ''}`;
+    return follow({ ...action, warning }, path, { ...body, ...fields }, plan.matching);
+  };
   return form ? form.submit(send) : send();
 };
 

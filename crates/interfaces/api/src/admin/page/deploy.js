@@ -1,11 +1,12 @@
 // The bulk action that installs an image, as `baton deploy --detach` does.
 // @ts-check
 
-/** @import { BulkPreview, DeployPreview, DeployRequest, UserDataWarnings } from 'admin-api' */
+/** @import { BulkPreview, BulkRequest, DeployPreview, DeployRequest, UserDataWarnings } from 'admin-api' */
 /** @import { Action, Form, Send } from './bulk.js' */
 
-import { listed } from './bulk.js';
-import { ask, confirm, count, el, field, machines, table } from './draw.js';
+import { get } from './api.js';
+import { AT_ONCE, effects, FAILURES, listed, pace } from './bulk.js';
+import { ask, confirm, count, el, field, machines, table, trouble } from './draw.js';
 import { hasRole } from './user.js';
 
 /** `MACHINES_MAX` in crates/core/model/src/rollout.rs. */
@@ -125,17 +126,17 @@ const whyNoRollout = (plan) => {
   return plan.matching > ROLLOUT_MAX && `The cluster runs deployments by itself only for up to ${count(ROLLOUT_MAX)} machines.`;
 };
 
-/** @type {(send: Send, deploy: DeployRequest, canary: boolean) => Promise<void>} */
-const startRollout = async (send, deploy, canary) => {
+/** @type {(send: Send, deploy: DeployRequest, canary: boolean, limits: Partial<BulkRequest>) => Promise<void>} */
+const startRollout = async (send, deploy, canary, limits) => {
   const place = location.hash;
   const { summary, refusal } = await send(
-    { deploy: { ...deploy, detach: true, canary }, failures: canary ? 0 : undefined },
+    { deploy: { ...deploy, detach: true, canary }, ...limits },
     'Keep this tab open until the image is checked. Then the cluster continues without it.',
   );
   if (refusal === 403) {
     // The user has not agreed to erase many disks without a canary.
     const text = `${ONLY_ADMINS} ${IN_TAB}`;
-    if (await confirm('Deploy from this tab?', el('p', {}, text), YES)) await send({ deploy });
+    if (await confirm('Deploy from this tab?', el('p', {}, text), YES)) await send({ deploy, ...limits });
   }
   // The check can take minutes. A user who has begun something else gets only the link in the panel.
   const isWaiting = location.hash === place && !document.querySelector('dialog[open], .unfinished');
@@ -154,28 +155,70 @@ const acceptsUserData = async (text) => {
 };
 
 /** @type {Form} */
-const form = (plan) => {
+const form = (plan, select) => {
   // Required if the action would refuse every machine without it.
   const overwrite = el('input', { type: 'checkbox', required: plan.active === plan.matching });
   const canary = el('input', { type: 'checkbox', checked: true });
   const canWait = plan.as_of != null;
   const wait = el('input', { type: 'checkbox', checked: canWait });
   const obstacle = whyNoRollout(plan);
+  const keepData = el('input', { type: 'checkbox' });
+  const atOnce = el('input', { type: 'number', min: 1, placeholder: `${AT_ONCE}, and more after the first success` });
+  const failures = el('input', { type: 'number', min: 0 });
+  const [effect, plans, summary] = [el('div', {}), el('div', {}), el('p', { class: 'warning', role: 'status' })];
+  const hasCanary = () => canary.checked && !obstacle;
+  const usualFailures = () => (hasCanary() ? 0 : FAILURES);
+  const replaces = () => overwrite.checked || keepData.checked;
+  /** @param {BulkPreview} shown */
+  const drawPlans = (shown) => {
+    effect.replaceChildren(...effects(shown).map((line) => el('p', {}, line)));
+    plans.replaceChildren(...(shown.deploy ? previewOf(shown.deploy, plan.matching) : []));
+  };
+  const drawPace = () => {
+    failures.placeholder = String(usualFailures());
+    const limits = replaces() ? pace(plan, Number(atOnce.value || AT_ONCE), Number(failures.value || usualFailures())) : '';
+    const loss = keepData.checked ? 'This destroys the systems of these machines.' : 'This destroys data on the disks of these machines.';
+    summary.textContent = `${loss} ${limits}`;
+    const yes = summary.closest('dialog')?.querySelector('#ask-yes');
+    if (yes) yes.textContent = keepData.checked ? 'Reinstall' : YES;
+  };
+  for (const input of [atOnce, failures, canary]) input.oninput = drawPace;
+  /** The two ways to replace a system exclude each other. Each begins with one machine at a time. */
+  const choose = async (/** @type {HTMLInputElement} */ other) => {
+    other.checked = false;
+    overwrite.required = plan.active === plan.matching && !keepData.checked;
+    if (replaces()) [atOnce.value, failures.value] = [atOnce.value || '1', failures.value || '0'];
+    drawPace();
+    if (!keepData.checked) return drawPlans(plan);
+    const query = { select, limit: plan.names.length, keep_data: true };
+    const kept = await get('/admin/v1/bulk/{action}', { path: { action: 'deploy' }, query }).catch((error) => trouble(error.message));
+    return kept && keepData.checked ? drawPlans(kept) : undefined;
+  };
+  [overwrite.onchange, keepData.onchange] = [() => choose(keepData), () => choose(overwrite)];
+  drawPlans(plan);
+  drawPace();
   return {
     fields: [
+      effect,
       recentFields(),
       field('Image', image),
       field('Checksum', checksum),
       field('Public SSH keys, one in each line', keys),
       field('The image is configured by', firstBoot),
       field('User data (optional)', userData),
-      ...(plan.deploy ? previewOf(plan.deploy, plan.matching) : []),
+      plans,
       checkBox(wait, `Wait up to ${WAIT_MINUTES} minutes until each installed system reports its start.`, canWait),
       obstacle
         ? el('p', { class: 'check' }, `${obstacle} ${IN_TAB}`)
         : checkBox(canary, 'Begin with one machine of each model, and stop at the first failure.', plan.matching > 1),
-      el('p', { class: 'warning' }, 'This destroys data on the disks of these machines.'),
-      checkBox(overwrite, `Overwrite ${machines(plan.active)} in use. Without this, machines in use are left unchanged.`, plan.active > 0),
+      checkBox(
+        overwrite,
+        `Overwrite ${machines(plan.active)} in use. Without this or the next option, they are left unchanged.`,
+        plan.active > 0,
+      ),
+      checkBox(keepData, `Reinstall ${machines(plan.active)} in use, and keep the data disks.`, plan.active > 0),
+      plan.matching > 1 ? el('fieldset', {}, field('Machines at once', atOnce), field('Failures to tolerate', failures)) : '',
+      summary,
     ],
     async submit(send) {
       /** @type {DeployRequest} */
@@ -187,7 +230,9 @@ const form = (plan) => {
         user_data: userData.value.trim() ? userData.value : undefined,
         wait_minutes: wait.checked ? WAIT_MINUTES : undefined,
         overwrite: overwrite.checked,
+        keep_data: keepData.checked || undefined,
       };
+      const limits = { at_once: Number(atOnce.value) || undefined, failures: Number(failures.value || usualFailures()) };
       const lines = keys.value.trim().split(/\s*\n\s*/);
       if (deploy.user_data && !(await acceptsUserData(deploy.user_data))) return;
       /** @type {Send} */
@@ -197,7 +242,7 @@ const form = (plan) => {
         if (result.summary?.rollout || result.summary?.done) remember([deploy.image, deploy.checksum ?? ''], lines);
         return result;
       };
-      await (obstacle ? sendAndRemember({ deploy }) : startRollout(sendAndRemember, deploy, canary.checked));
+      await (obstacle ? sendAndRemember({ deploy, ...limits }) : startRollout(sendAndRemember, deploy, canary.checked, limits));
     },
   };
 };
@@ -211,6 +256,6 @@ export const DEPLOY = {
   yes: YES,
   did: 'deployed',
   first: 'Checking the image…',
-  query: '?widen=true&progress=true',
+  query: (fields) => `?widen=${!fields.at_once}&progress=true`,
   form,
 };

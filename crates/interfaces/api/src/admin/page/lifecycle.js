@@ -1,9 +1,10 @@
 // The bulk actions for a machine after its first day, as in `baton release`, `rescue`, `edit`, `retire` and `remove`.
 // @ts-check
 
+/** @import { EditRequest } from 'admin-api' */
 /** @import { Action, Form } from './bulk.js' */
 
-import { el, field, trouble } from './draw.js';
+import { confirm, el, field, lines, machines, trouble } from './draw.js';
 
 /** @type {(attributes?: object) => HTMLInputElement} */
 const input = (attributes) => el('input', { autocomplete: 'off', spellcheck: 'false', ...attributes });
@@ -22,8 +23,27 @@ const rescueForm = () => {
   };
 };
 
+/** A change of one of these can remove further values, such as the password of the BMC. */
+const FAR_REACHING = /^\/(driver_info|owner|lessee)\b/;
+
+/**
+ * Shows what an edit makes of the records, and returns whether the user agrees.
+ * @type {(select: string, edit: EditRequest) => Promise<unknown>}
+ */
+const acceptsResult = async (select, edit) => {
+  /** @type {Map<string, string[]>} */
+  const results = new Map();
+  /** @param {{ node: string, progress?: string }} line */
+  const note = ({ node, progress }) => progress && results.set(progress, [...(results.get(progress) ?? []), node]);
+  await lines('/admin/v1/bulk/edit', { select, edit, dry_run: true }, note).catch((error) => trouble(error.message));
+  const shown = [...results]
+    .slice(0, 20)
+    .map(([text, nodes]) => el('p', {}, `${nodes.length > 1 ? machines(nodes.length) : nodes[0]}: ${text}`));
+  return shown.length === 0 || confirm('Save this result?', shown, 'Save');
+};
+
 /** @type {Form} */
-const editForm = (plan) => {
+const editForm = (plan, select) => {
   const texts = { name: input(), resource_class: input(), description: input() };
   const [address, password, other, value] = [input(), input(PASSWORD), input({ placeholder: 'extra/asset' }), input()];
   // A stored password is sent only to the address for which it was given.
@@ -47,6 +67,7 @@ const editForm = (plan) => {
       if (other.value.trim()) changes.push([other.value.trim().replace(/^\//, ''), value.value]);
       const patch = changes.map(([key, text]) => (text ? { op: 'add', path: `/${key}`, value: text } : { op: 'remove', path: `/${key}` }));
       const bmc = address.value.trim() ? { address: address.value.trim(), password: password.value } : null;
+      if (patch.some(({ path }) => FAR_REACHING.test(path)) && !(await acceptsResult(select, { patch, bmc }))) return;
       if (patch.length > 0 || bmc) await send({ edit: { patch, bmc } });
       else trouble('Nothing was changed, because all fields were empty.');
     },

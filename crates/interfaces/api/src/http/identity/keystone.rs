@@ -122,6 +122,7 @@ impl Fields {
             is_outside_admin_project: self.is_admin_project == Some(false),
             roles: self.roles.into_iter().map(|role| role.name).collect(),
             has_power_role: false,
+            is_project_user: false,
         }
     }
 }

@@ -57,6 +57,8 @@ pub(crate) struct Person {
     pub(crate) roles: Vec<Box<str>>,
     /// Has baton's role `power`. A role of that name in Keystone means nothing.
     pub(crate) has_power_role: bool,
+    /// Is one of baton's own users, and belongs to a project.
+    pub(crate) is_project_user: bool,
 }
 
 impl Identity {
@@ -73,6 +75,25 @@ impl Identity {
             is_system: true,
             roles: roles.iter().map(|role| (*role).into()).collect(),
             has_power_role: role == Role::Power,
+            ..Person::default()
+        })))
+    }
+
+    /// Returns one of baton's own users, as Keystone describes a user with this role in a project.
+    pub(crate) fn in_project(user: &str, role: Role, project: &str) -> Option<Self> {
+        let roles: &[&str] = match role {
+            Role::Admin => &["admin", "manager", "member", "reader"],
+            Role::Member => &["member", "reader"],
+            Role::Power | Role::Reader => &["reader"],
+            Role::Other => return None,
+        };
+        Some(Self::Person(Arc::new(Person {
+            user_name: Some(user.into()),
+            project_id: Some(project.into()),
+            is_outside_admin_project: true,
+            roles: roles.iter().map(|role| (*role).into()).collect(),
+            has_power_role: role == Role::Power,
+            is_project_user: true,
             ..Person::default()
         })))
     }

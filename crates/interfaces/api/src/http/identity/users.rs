@@ -11,7 +11,7 @@ use baton_model::env::Entropy;
 use baton_model::ids::WallMs;
 use baton_model::json::Json;
 use baton_model::object::revocation::Revoked;
-use baton_model::object::user::ROLE;
+use baton_model::object::user::{PROJECT, ROLE};
 use baton_model::object::{Kind, Object};
 use baton_model::secret::is_same;
 use baton_model::state::StateView;
@@ -39,6 +39,7 @@ pub(crate) fn random_secret(entropy: &dyn Entropy) -> String {
 pub(crate) fn issue(
     user: &mut Object,
     role: Role,
+    project: Option<&str>,
     expiry: Option<WallMs>,
     entropy: &dyn Entropy,
 ) -> String {
@@ -51,6 +52,7 @@ pub(crate) fn issue(
         (ROLE.to_owned(), role.as_str().into()),
         (HASH.to_owned(), hash(token.as_bytes()).into()),
     ]);
+    body.extend(project.map(|name| (PROJECT.to_owned(), name.into())));
     body.extend(expiry.map(|at| (EXPIRY.to_owned(), at.0.into())));
     user.body = Json::from_map(&body).into();
     token
@@ -70,6 +72,10 @@ fn field(user: &Object, key: &str) -> String {
 
 pub(crate) fn role_of(user: &Object) -> Role {
     Role::named(&field(user, ROLE))
+}
+
+pub(crate) fn project_of(user: &Object) -> Option<String> {
+    Some(field(user, PROJECT)).filter(|name| !name.is_empty())
 }
 
 pub(crate) fn expiry_of(user: &Object) -> Option<WallMs> {
@@ -144,7 +150,13 @@ impl UserToken {
             return Err(unauthorized("The token has expired."));
         }
         user.filter(|user| self.name.is_none() || self.name.as_deref() == user.name.as_deref())
-            .and_then(|user| Identity::with_role(user.name.as_deref()?, role_of(&user)))
+            .and_then(|user| {
+                let (name, role) = (user.name.as_deref()?, role_of(&user));
+                match project_of(&user) {
+                    Some(project) => Identity::in_project(name, role, &project),
+                    None => Identity::with_role(name, role),
+                }
+            })
             .ok_or_else(|| unauthorized("The token is wrong, revoked, or that of another user."))
     }
 }

@@ -206,6 +206,19 @@ impl Policy {
         rule.evaluate(&self.rules, &asking, &of.facts)
     }
 
+    /// Ironic's legacy rules make the `admin` of any project an administrator of the site. One of
+    /// baton's own users is then only the `manager` of the project.
+    fn confined(&self, person: &Arc<Person>) -> Arc<Person> {
+        let mut person = Arc::clone(person);
+        let nothing = ResourceOwnership::unknown;
+        if person.is_project_user && self.evaluate(&person, SEE, &nothing()) == Some(true) {
+            Arc::make_mut(&mut person)
+                .roles
+                .retain(|role| &**role != "admin");
+        }
+        person
+    }
+
     /// Whether `oslo_policy.enforce_scope` denies the action to a token of this scope.
     fn refuses_scope(&self, person: &Person, action: &str) -> bool {
         let has_scopes = action.starts_with("baremetal:") && !OF_AGENTS.contains(&action);
@@ -274,7 +287,7 @@ impl Access {
     ) -> Result<Self, ApiError> {
         let is_of_agents = OF_AGENTS.contains(&action);
         let person = match identity {
-            Identity::Person(person) => Arc::clone(person),
+            Identity::Person(person) => policy.confined(person),
             Identity::Anonymous if is_of_agents => Arc::default(),
             Identity::Anonymous if action != PUBLIC => return Err(denied(action)),
             Identity::Admin(_) | Identity::Anonymous => return Ok(Self::unrestricted(action)),

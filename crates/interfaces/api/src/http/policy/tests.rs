@@ -111,6 +111,41 @@ fn allowed(rules: &str, identity: &Identity, action: Action, owner: Option<&str>
 }
 
 #[test]
+fn a_user_of_a_project_has_the_rights_of_its_keystone_user_but_never_the_site() {
+    use baton_admin_types::Role;
+    let all = ["admin", "manager", "member", "reader"];
+    for (role, roles) in [
+        (Role::Admin, &all[..]),
+        (Role::Member, &all[2..]),
+        (Role::Reader, &all[3..]),
+    ] {
+        let own = Identity::in_project("u", role, "p").expect("a role");
+        let Identity::Person(mut keystone) = person(roles, Some("p")) else {
+            unreachable!("a person")
+        };
+        Arc::make_mut(&mut keystone).is_outside_admin_project = true;
+        let keystone = Identity::Person(keystone);
+        let policy = Policy::default();
+        for action in policy
+            .rules
+            .keys()
+            .filter(|name| name.starts_with("baremetal:"))
+        {
+            let action: Action = action.to_string().leak();
+            assert_eq!(
+                verdict(&own, action),
+                verdict(&keystone, action),
+                "{action}"
+            );
+        }
+    }
+    let admin = Identity::in_project("u", Role::Admin, "p").expect("a role");
+    let rules = r#"{"baremetal:node:get": "role:admin or project_id:%(node.owner)s"}"#;
+    assert!(allowed(rules, &person(&all, Some("p")), SEE, Some("other")));
+    assert!(!allowed(rules, &admin, SEE, Some("other")) && allowed(rules, &admin, SEE, Some("p")));
+}
+
+#[test]
 fn a_list_uses_the_index_of_a_project_only_if_the_policy_shows_no_other_node() {
     let index = |policy: &Policy, project| {
         let reader = person(&["reader"], project);

@@ -56,6 +56,7 @@ impl Step for AgentStep {
             // After an erasure, the machine has the same volumes as before.
             Some(CallResponse::Raid(_)) if run.step[IN_BAND] == true => Vec::new(),
             Some(CallResponse::Erased(found)) => erasure::finish(run.view, &found)?,
+            Some(CallResponse::Installed(disk)) => vec![NodeChange::SystemDisk(disk)],
             Some(CallResponse::Raid(found)) => raid_config::changed(run.view.node, found),
             Some(CallResponse::Container) => return Ok(install_container_instead(run)),
             _ => Vec::new(),

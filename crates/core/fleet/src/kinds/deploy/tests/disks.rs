@@ -1,6 +1,7 @@
 //! The disk of a plan, against the one that the agent takes.
 
 use super::*;
+use baton_model::disks::{DiskRecord, SystemDisk, find_system_disk};
 use baton_model::hardware::RaidInterface;
 use baton_model::hardware::root_device::check_hints;
 use baton_model::node::provision::ProvisionState;
@@ -162,7 +163,7 @@ fn the_agent_takes_the_disk_of_the_plan() {
                 skipped.clear();
                 volume["is_root_volume"] = true.into();
             }
-            json!({"disks": disks, "node": {
+            json!({"disks": disks, "creates_raid": true, "node": {
                 "uuid": NODE, "instance_info": {"root_device": of_instance},
                 "properties": {"root_device": hints, "skip_block_devices": skipped},
                 "target_raid_config": {"logical_disks": Vec::from_iter(is_root.map(|_| volume))},
@@ -259,5 +260,116 @@ fn an_image_that_does_not_fit_the_inspected_disk_gets_a_warning() {
             warns
         );
         assert_eq!(plan.refusal(), None);
+    }
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn each_of_two_deployments_writes_the_root_volume_or_warns() {
+    let (mut inputs, mut warns) = (Vec::new(), Vec::new());
+    for (mut disks, [has_data_volume, is_cleaned, has_option]) in
+        cases((disks(), any::<[bool; 3]>()))
+    {
+        let root = json!({"raid_level": "1", "size_gb": 500, "controller": "software", "is_root_volume": true});
+        let data = json!({"raid_level": "0", "size_gb": "MAX", "controller": "software"});
+        let volumes = Vec::from_iter([root].into_iter().chain(has_data_volume.then_some(data)));
+        let (mut node, config) = (node(), json!({"logical_disks": volumes}));
+        (node.interfaces.raid, node.target_raid_config) = (RaidInterface::Agent, to_json(&config));
+        disks.push(json!({
+            "name": "/dev/md0", "size": 500_u64 << 30, "model": "", "rotational": false, "serial": null, "wwn": null,
+        }));
+        let arrays = if is_cleaned {
+            Arrays::Erased
+        } else {
+            Arrays::Kept
+        };
+        for (is_first, raid) in [(true, true), (false, has_option)] {
+            let wanted = Deployment {
+                raid,
+                ..Deployment::default()
+            };
+            let plan = Plan::new(&ClusterState::default(), &node, &wanted, arrays);
+            let creates_raid = plan.arguments.contains_key("deploy_steps");
+            let destroys_data = !is_first && has_data_volume && !is_cleaned;
+            assert_eq!(creates_raid, raid && !destroys_data, "{config} {arrays:?}");
+            inputs.push(json!({"disks": disks, "creates_raid": creates_raid, "node": {
+                "uuid": NODE, "instance_info": {}, "properties": {}, "target_raid_config": config,
+            }}));
+            warns.push(plan.disk.finding(None).is_some());
+            node.raid_config = to_json(&config);
+        }
+    }
+    let (taken, mut missed) = (judge("disk", inputs.iter().cloned()), 0);
+    for ((input, warns), taken) in inputs.iter().zip(warns).zip(taken) {
+        assert!(taken == "/dev/md0" || warns, "{taken}: {input}");
+        missed += usize::from(taken != "/dev/md0");
+    }
+    assert!(missed > 0);
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn a_reinstallation_writes_the_same_disk_under_another_name_or_none() {
+    let (mut inputs, mut expected) = (Vec::new(), Vec::new());
+    for (before, hints, at, shift) in cases((disks(), hints(), 0..4_usize, 0..4_usize)) {
+        let (mut node, at) = (node(), at % before.len());
+        let name = before[at]["name"].as_str().unwrap();
+        let system = SystemDisk::named(&json!({"disks": before}), name);
+        node.disks = Some(Arc::new(DiskRecord {
+            system,
+            ..DiskRecord::default()
+        }));
+        let mut after = before.clone();
+        for (number, disk) in after.iter_mut().enumerate() {
+            disk["name"] = before[(number + shift) % before.len()]["name"].clone();
+        }
+        let inventory = json!({"disks": after});
+        let is_identified = after[at]["serial"].is_string() || after[at]["wwn"].is_string();
+        match find_system_disk(&node, &inventory) {
+            Ok(disk) => inputs.push(json!({"disks": after, "node": {
+                "uuid": NODE, "instance_info": {"root_device": {"name": disk["name"]}},
+                "properties": {"root_device": hints}, "target_raid_config": {"logical_disks": []},
+            }})),
+            Err(cause) => {
+                assert!(!is_identified, "{cause}: {inventory}");
+                continue;
+            }
+        }
+        expected.push(after[at]["name"].clone());
+    }
+    assert_eq!(judge("disk", inputs.into_iter()), expected);
+}
+
+#[test]
+fn keeping_data_is_refused_only_if_several_disks_can_have_an_unrecorded_system() {
+    for (serials, hints, refuses, warns) in [
+        ("A", json!({}), false, false),
+        ("A B", json!({}), true, true),
+        ("A B", json!({"serial": "B"}), false, false),
+        ("A B", json!({"size": 9}), true, true),
+        // The inspection can be older than this disk.
+        ("A B", json!({"serial": "NEW"}), false, true),
+        ("", json!({}), false, true),
+    ] {
+        let disk = |serial| json!({"name": format!("/dev/sd{serial}"), "serial": serial, "size": 9_u64 << 30});
+        let inventory =
+            json!({"inventory": {"disks": Vec::from_iter(serials.split_whitespace().map(disk))}});
+        let mut node = node();
+        (node.provision_state, node.properties) = (
+            ProvisionState::Active,
+            to_json(&json!({"root_device": hints})),
+        );
+        let wanted = Deployment {
+            keeps_data: true,
+            ..Deployment::default()
+        };
+        let plan = plan(
+            &node,
+            vec![object(Kind::Inventory, NODE.0, &inventory)],
+            &wanted,
+        )
+        .1;
+        let found = (plan.refusal().is_some(), plan.disk.finding(None).is_some());
+        assert_eq!(found, (refuses, warns), "{serials} {hints}");
     }
 }
