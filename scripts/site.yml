@@ -203,3 +203,4 @@ nav:
           - docs/adr/0075-order-by-log-position.md
           - docs/adr/0076-one-judge-and-seeds-that-choose.md
           - docs/adr/0077-reinstall-on-the-recorded-disk.md
+          - docs/adr/0079-own-the-preparation-of-an-image.md

@@ -181,6 +181,12 @@ fn machines_get_the_verified_image_after_its_source_and_its_conductor_are_gone()
     site.conductors[0].0.kill().unwrap();
     site.save_as_qcow2(&disk(2).0);
     site.assert_installed(&sha256);
+    eventually("the removal of the originals", || {
+        let mut files = (2..=3)
+            .flat_map(|host| fs::read_dir(site.path(&format!("c{host}/data/images"))).unwrap());
+        let is_original = |name: &str| name.ends_with(".qcow2.plain");
+        (!files.any(|file| is_original(&file.unwrap().file_name().to_string_lossy()))).then_some(())
+    });
     let shown = eventually("the times", || {
         let (_, shown) = outcome(&mut site.baton("rollout show 1 --config c3/baton.toml"));
         shown.contains("SLOWEST").then_some(shown)
@@ -246,6 +252,42 @@ fn one_deployment_through_the_api_gives_all_conductors_the_image_and_they_share_
     });
     assert_eq!(served_from(""), whole_from(owner));
     assert_eq!(served_from("?direct"), whole_from(owner % 3 + 1));
+    // The machine has the kernel of the first conductor, and this ramdisk is of another build.
+    fs::write(site.path(&format!("c{owner}/images/agent.initramfs")), KEY).unwrap();
+    assert_eq!(served_from(""), whole_from(owner % 3 + 1));
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn a_download_ends_with_its_command_or_its_deployment() {
+    let site = Site::start(1, "");
+    let mirror = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}/disk.raw", mirror.local_addr().unwrap());
+    let checksum = "0".repeat(64);
+    let assert_ended_by = |end: &mut dyn FnMut()| {
+        let mut download = mirror.accept().unwrap().0;
+        write!(
+            download,
+            "HTTP/1.1 200 OK\r\nContent-Length: 9000000\r\n\r\n"
+        )
+        .unwrap();
+        end();
+        eventually("the end of the download", || download.write_all(&[0]).err());
+    };
+    let mut command = site.deploy(&format!("--image {url} --checksum {checksum}"));
+    let mut command = Running(command.spawn().unwrap());
+    assert_ended_by(&mut || command.0.kill().unwrap());
+
+    site.run("edit sim-00000 --set automated_clean:=false --yes --config c1/baton.toml");
+    site.run("release sim-00000 --yes --config c1/baton.toml");
+    site.run(&format!(
+        "edit sim-00000 --set instance_info/image_source={url} --set instance_info/image_checksum={checksum} --yes --config c1/baton.toml"
+    ));
+    let deploy = r#"-X PUT --json {"target":"active"}"#;
+    site.api("nodes/sim-00000/states/provision", deploy);
+    assert_ended_by(&mut || {
+        site.run("power off sim-00000 --emergency --yes --config c1/baton.toml");
+    });
 }
 
 #[test]

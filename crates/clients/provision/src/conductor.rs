@@ -27,6 +27,7 @@ use crate::drive_keeper;
 use crate::flight::Flights;
 use crate::image::{DirectDownloads, Glance, ImageRequest, ImageRules, Images, Peers, Registries};
 use crate::logs::Logs;
+use crate::need::while_needed;
 use crate::objects::ServiceLogin;
 use crate::serve::{Attempt, Fetch, Files, HttpLoader, Item, Served};
 use crate::store::{Store, StoreOptions};
@@ -42,6 +43,7 @@ use baton_model::machine::{AgentCall, CallResponse, ProvisionCall, ProvisionErro
 use baton_model::nic;
 use baton_model::node::architecture;
 use baton_model::node::live::Source;
+use baton_model::node::provision::ProvisionState::{Deploying, WaitCallBack};
 use baton_model::node::ramdisk::{BootMethod, HASHED_PASSWORD, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::ownership::others;
@@ -358,7 +360,9 @@ impl Inner {
     ) -> Result<CallResponse, ProvisionError> {
         match call {
             ProvisionCall::PrepareImage => {
-                self.prepare_instance(node).await?;
+                let prepared = while_needed(|| self.needs_image(node), self.prepare_instance(node));
+                let ended = || ProvisionError::transient("the deployment has ended");
+                prepared.await.ok_or_else(ended)??;
                 Ok(CallResponse::Done)
             }
             ProvisionCall::PrepareLive { is_served } => {
@@ -417,6 +421,16 @@ impl Inner {
         let report = move |now| report(&nodes, &runtime, node, Preparation::entry(now));
         self.images
             .observed(PREPARATION_REPORT_EVERY, Arc::new(report))
+    }
+
+    /// Whether the deployment of `node` goes on with the same image, here or after a takeover.
+    fn needs_image(&self, node: &NodeRecord) -> bool {
+        let image = |node: &NodeRecord| node.instance_info.summary_map().remove("image_source");
+        let now = self.records.state.read().node(node.id).cloned();
+        now.is_some_and(|now| {
+            let is_deploying = matches!(now.provision_state, Deploying | WaitCallBack);
+            is_deploying && image(&now) == image(node)
+        })
     }
 
     /// Fetches and checks what a conductor has to serve for the node's instance.

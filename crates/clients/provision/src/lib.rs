@@ -18,6 +18,7 @@ mod flight;
 pub mod image;
 mod iso;
 mod logs;
+mod need;
 mod net;
 pub mod objects;
 pub mod serve;

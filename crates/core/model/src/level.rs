@@ -291,6 +291,9 @@ features! {
         ProjectUsers,
         /// Conductors report their crashes.
         CrashReports,
+        /// Conductors reserve room for each other's conversions, and compare the sources of their
+        /// downloads and the ramdisks that they serve.
+        ImageReservations,
     }
 }
 

@@ -1,8 +1,8 @@
 //! iPXE scripts: the first script, whose URL every machine gets from DHCP, and the scripts that
 //! boot a specific machine.
 //!
-//! The URLs in the scripts are relative. All files therefore come from the conductor that served
-//! the first script, and no script needs that conductor's address.
+//! The URLs in the scripts are relative, so no script needs the address of a conductor. All files
+//! come from the conductor that served the first script, or from one that has the same ramdisk.
 
 use super::parameters::{BootMethod, Parameters};
 use baton_model::object::volume::Iscsi;

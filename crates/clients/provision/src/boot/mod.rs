@@ -179,6 +179,19 @@ impl BootPreparer {
         self.flights.join(file.clone(), begin).await
     }
 
+    /// Returns a text that is the same on all conductors that serve the same ramdisk for `image`.
+    /// Each conductor has its own local files, and all get the same file from a server.
+    pub(crate) async fn ramdisk_fingerprint(&self, image: &BootImage) -> Option<Box<str>> {
+        let BootImage::Kernel { ramdisk, .. } = image else {
+            return None;
+        };
+        Some(match ramdisk {
+            BootFile::File(_) => self.file(ramdisk).await.ok()?.label().sha256.clone(),
+            BootFile::Web(address) => sha256_hex(address.expose()).into(),
+            BootFile::Glance(id) => id.to_string().into(),
+        })
+    }
+
     /// Builds a boot medium, or fetches the ISO image that serves as one.
     pub(crate) async fn medium(
         &self,

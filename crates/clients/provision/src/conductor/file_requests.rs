@@ -5,13 +5,13 @@
 
 use super::Inner;
 use crate::image::{Image, Images};
-use baton_model::ids::ConductorId;
+use baton_model::ids::{ConductorId, NodeId};
 use baton_model::json::Json;
 use baton_model::level::Feature;
 use baton_model::node::record::NodeRecord;
 use baton_model::ownership::ConductorStatus;
 use baton_model::port::BoxFuture;
-use baton_model::port::provision::{FileHandler, FileRequest, FileResponse};
+use baton_model::port::provision::{FileHandler, FileRequest, FileResponse, OriginalFile};
 use futures_util::future::join_all;
 use serde_json::Map;
 use std::collections::BTreeSet;
@@ -31,7 +31,11 @@ const WORK_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
 
 impl FileHandler for Inner {
     fn handle(self: Arc<Self>, request: FileRequest) -> BoxFuture<'static, FileResponse> {
-        if let FileRequest::Name(_) | FileRequest::Read { .. } | FileRequest::FilesUrl = request {
+        if let FileRequest::Name(_)
+        | FileRequest::Find(_)
+        | FileRequest::Read { .. }
+        | FileRequest::FilesUrl = request
+        {
             return Box::pin(self.perform(request));
         }
         let begin = || Box::pin(Arc::clone(&self).perform(request.clone())) as _;
@@ -51,11 +55,20 @@ impl FileHandler for Inner {
 impl Inner {
     async fn perform(self: Arc<Self>, request: FileRequest) -> FileResponse {
         let images = &self.images;
+        let files_url = || FileResponse::FilesUrl(self.records.options.files_url.clone());
         let response = match request {
-            FileRequest::Name(key) => Ok(images.offer(&key)),
-            FileRequest::FilesUrl => Ok(FileResponse::FilesUrl(
-                self.records.options.files_url.clone(),
-            )),
+            FileRequest::Name(key) => Ok(images.offer(&[key], None)),
+            FileRequest::Find(file) => Ok(images.offer(&file.keys, Some(&file.source))),
+            FileRequest::FilesUrl => Ok(files_url()),
+            FileRequest::RamdiskUrl((node, fingerprint)) => {
+                let is_same = self.ramdisk_fingerprint(node).await == Some(fingerprint);
+                let url = is_same.then(files_url);
+                url.ok_or_else(|| "it has another ramdisk".to_owned())
+            }
+            FileRequest::CopyOriginal(file) => {
+                let copied = Box::pin(self.copy_original(*file)).await;
+                copied.map(|()| FileResponse::Done)
+            }
             FileRequest::Read { key, offset } => {
                 let piece = images.read_piece(&key, offset).await;
                 piece.map(FileResponse::Bytes)
@@ -89,7 +102,24 @@ impl Inner {
         response.unwrap_or_else(|reason| FileResponse::Failed(reason.into()))
     }
 
-    /// Has these conductors copy an image. The error describes a failure.
+    async fn ramdisk_fingerprint(&self, node: NodeId) -> Option<Box<str>> {
+        let node = self.records.state.read().node(node).cloned()?;
+        let image = self.records.options.ramdisks.of(&node).ok()?;
+        self.boots.ramdisk_fingerprint(&image).await
+    }
+
+    /// Copies an original, and goes on to get its conversion even if the sender fails.
+    async fn copy_original(self: &Arc<Self>, file: OriginalFile) -> Result<(), String> {
+        if self.images.find(&[&file.ready_key]).is_none() {
+            let stored = self.images.copy_from(file.from, &file.key).await?;
+            let image = self.images.adopt(stored, file.ready_key).await?;
+            self.complete_later(image, BTreeSet::new());
+        }
+        Ok(())
+    }
+
+    /// Has these conductors copy an image, and reserve room for the conversion of an original. The
+    /// error describes a failure.
     pub(super) async fn distribute(
         self: &Arc<Self>,
         images: &Images,
@@ -100,9 +130,19 @@ impl Inner {
             return Ok(());
         };
         let key = image.stored().label().key.clone();
-        let count = to.iter().filter(|to| **to != from).count() as u64;
-        let request = FileRequest::Copy { key, from };
-        let responses = images.observe_copies(image, count, self.request_all(to, &request));
+        let others: BTreeSet<_> = to.iter().copied().filter(|to| *to != from).collect();
+        let request = if image.is_original() {
+            let ready_key = image.ready_key().into();
+            FileRequest::CopyOriginal(Box::new(OriginalFile {
+                key,
+                ready_key,
+                from,
+            }))
+        } else {
+            FileRequest::Copy { key, from }
+        };
+        let copies = self.request_all(&others, &request);
+        let responses = images.observe_copies(image, others.len() as u64, copies);
         failure(&responses.await, "get the image").map_or(Ok(()), Err)
     }
 

@@ -83,6 +83,10 @@ impl Inner {
             Some(image) => images.facts(image).await.map_err(describe)?,
             None => ImageFacts::default(),
         };
+        if let Some(image) = &image {
+            // It begins here, before another conductor has the original and could claim it.
+            self.complete_later(image.clone(), BTreeSet::new());
+        }
         let checked = |digits, (unbootable, doubtful)| CheckedImage {
             digits,
             facts,
@@ -110,8 +114,8 @@ impl Inner {
                 set_checksum(&mut node, digits.as_deref());
             }
         }
-        // An older conductor cannot use an image that is not converted yet.
-        let may_defer = !is_dry_run && self.records.state.read().has(Feature::SharedWaves);
+        // An older conductor reserves no room for a conversion.
+        let may_defer = !is_dry_run && self.records.state.read().has(Feature::ImageReservations);
         for Group {
             first, conductors, ..
         } in groups
@@ -122,13 +126,18 @@ impl Inner {
                 (node.owner, node.lessee) = (first.owner.clone(), first.lessee.clone());
                 authors::attribute_all(&mut node, author.as_deref());
             }
-            if let Some(mut image) = self.served_image(images, &node).await? {
-                if !may_defer {
-                    image = Box::pin(images.complete(image)).await.map_err(describe)?;
+            let Some(image) = self.served_image(images, &node).await? else {
+                continue;
+            };
+            if may_defer && image.is_original() {
+                self.complete_later(image.clone(), BTreeSet::new());
+                // This fails if a conductor has little room, or if the conversion was quicker.
+                if self.distribute(images, &image, &conductors).await.is_ok() {
+                    continue;
                 }
-                self.distribute(images, &image, &conductors).await?;
-                self.complete_later(image, conductors);
             }
+            let image = Box::pin(images.complete(image)).await.map_err(describe)?;
+            self.distribute(images, &image, &conductors).await?;
         }
         Ok(checked(digits, without_files))
     }
@@ -164,7 +173,6 @@ impl Inner {
         let import = FileRequest::Import(format!("file://{}", path.display()).into());
         let found = self.request_all(&others, &import).await;
         if found.is_empty() || failure(&found, "import it").is_some() {
-            self.complete_later(image, BTreeSet::new());
             return Ok(found.is_empty());
         }
         let image = Box::pin(images.complete(image)).await.map_err(describe)?;

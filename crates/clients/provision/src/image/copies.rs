@@ -3,6 +3,7 @@
 //! A copy has the key of the original. That key contains the `Scope`, so a copy gives nobody an
 //! image that they could not get from the other conductor.
 
+use super::claim::{Claim, Next, Offer};
 use super::progress::{Meter, observe};
 use super::{Image, Images, sha256_of};
 use crate::background;
@@ -13,7 +14,7 @@ use baton_model::level::Feature;
 use baton_model::node::record::NodeRecord;
 use baton_model::ownership::ConductorStatus;
 use baton_model::port::provision::PreparationStage::{Copying, Waiting};
-use baton_model::port::provision::{FilePeers, FileRequest, FileResponse};
+use baton_model::port::provision::{FilePeers, FileRequest, FileResponse, WantedFile};
 use baton_model::state::StateView;
 use flate2::read::GzDecoder;
 use futures_util::future::join_all;
@@ -57,103 +58,133 @@ impl Peers {
         response.ok()?.ok()
     }
 
-    /// Returns the URL at which another conductor that manages `node` serves files.
-    pub(crate) async fn files_url_of_owner(&self, node: &NodeRecord) -> Option<Box<str>> {
+    /// Returns the URL at which another conductor that manages `node` serves files, if it gives the
+    /// node the ramdisk with this fingerprint.
+    pub(crate) async fn files_url_of_owner(
+        &self,
+        node: &NodeRecord,
+        ramdisk: impl Future<Output = Option<Box<str>>>,
+    ) -> Option<Box<str>> {
         let owner = {
             let state = self.state.read();
             let owner = state.owner(node).filter(|owner| *owner != self.me);
-            owner.filter(|_| state.has(Feature::SharedWaves))?
+            owner.filter(|_| state.has(Feature::ImageReservations))?
         };
-        match self.try_request(owner, FileRequest::FilesUrl).await? {
-            FileResponse::FilesUrl(url) => Some(url),
-            _ => None,
-        }
+        let request = FileRequest::RamdiskUrl((node.id, ramdisk.await?));
+        let url = async {
+            loop {
+                match self.request(owner, request.clone()).await.ok()? {
+                    // The receiver has waited before this response.
+                    FileResponse::Pending => {}
+                    FileResponse::FilesUrl(url) => return Some(url),
+                    _ => return None,
+                }
+            }
+        };
+        timeout(OPTIONAL_TIMEOUT, url).await.ok()?
     }
 
-    fn running(&self) -> Vec<ConductorId> {
-        let state = self.state.read();
-        let all = state.conductors().iter();
-        all.filter(|(id, one)| **id != self.me && one.status != ConductorStatus::Down)
-            .filter(|_| state.has(Feature::ImageCopies))
-            .map(|(id, _)| *id)
-            .collect()
+    /// Asks all running conductors for the first of these files that they have or make.
+    async fn offers(&self, keys: &[&str], source: &str) -> Vec<Offer> {
+        let running: Vec<_> = {
+            let state = self.state.read();
+            let group = state.conductor(self.me).map(|own| &own.group);
+            let all = state.conductors().iter();
+            all.filter(|(id, one)| **id != self.me && one.status != ConductorStatus::Down)
+                .filter(|_| state.has(Feature::ImageCopies))
+                .map(|(id, one)| (*id, group == Some(&one.group)))
+                .collect()
+        };
+        let offers = running
+            .into_iter()
+            .map(|(from, is_of_own_group)| async move {
+                let key = match self.look_up(from, keys, source).await? {
+                    FileResponse::Name(name) => Some(Label::parse(&name)?.key),
+                    _ => None,
+                };
+                Some(Offer {
+                    from,
+                    is_of_own_group,
+                    key,
+                })
+            });
+        join_all(offers).await.into_iter().flatten().collect()
     }
 
-    /// Asks a conductor for the first of these files that it has or makes.
-    async fn look_up<'a>(&self, at: ConductorId, keys: &[&'a str]) -> Option<Offer<'a>> {
-        for key in keys {
-            match self
-                .try_request(at, FileRequest::Name((*key).into()))
-                .await?
-            {
-                FileResponse::Name(_) => return Some(Offer::Has(at, key)),
-                FileResponse::Pending => return Some(Offer::Makes(at)),
-                _ => {}
+    /// Returns the name of a file, or `Pending`.
+    async fn look_up(&self, at: ConductorId, keys: &[&str], source: &str) -> Option<FileResponse> {
+        let keys = keys.iter().map(|key| Box::from(*key));
+        let requests: Vec<_> = if self.state.read().has(Feature::ImageReservations) {
+            let (keys, source) = (keys.collect(), source.into());
+            vec![FileRequest::Find(Box::new(WantedFile { keys, source }))]
+        } else {
+            keys.map(FileRequest::Name).collect()
+        };
+        for request in requests {
+            let response = self.try_request(at, request).await?;
+            if let FileResponse::Name(_) | FileResponse::Pending = response {
+                return Some(response);
             }
         }
         None
     }
 }
 
-/// What a conductor says about a file.
-enum Offer<'a> {
-    Has(ConductorId, &'a str),
-    Makes(ConductorId),
-}
-
 impl Images {
     /// Returns the file of one of these keys, from this store or from any conductor that has it.
-    pub(super) async fn copy_from_any(&self, keys: &[&str]) -> Option<Arc<Stored>> {
-        self.copy_or_find_maker(keys).await.ok()
-    }
-
-    /// Like [`Self::copy_from_any`]. The error has the lowest id of the conductors that make it.
-    async fn copy_or_find_maker(&self, keys: &[&str]) -> Result<Arc<Stored>, Option<ConductorId>> {
-        if let Some(stored) = self.find(keys) {
-            return Ok(stored);
-        }
-        let peers = self.peers.get().ok_or(None)?;
-        let offers = peers
-            .running()
-            .into_iter()
-            .map(|at| peers.look_up(at, keys));
-        let mut maker = None;
-        for offer in join_all(offers).await.into_iter().flatten() {
-            match offer {
-                Offer::Makes(at) => maker = maker.or(Some(at)),
-                Offer::Has(from, key) => match self.copy_from(from, key).await {
-                    Ok(stored) => return Ok(stored),
-                    Err(error) => {
-                        tracing::debug!(conductor = %from, error, "got no copy of an image");
-                    }
-                },
+    pub(super) async fn copy_from_any(&self, keys: &[&str], meter: &Meter) -> Option<Arc<Stored>> {
+        let Some(peers) = self.peers.get() else {
+            return self.find(keys);
+        };
+        let mut claim = Claim::new(peers.me);
+        while self.find(keys).is_none()
+            && let Next::Copy(from, key) = claim.next(&peers.offers(keys, "").await)
+        {
+            if let Some(stored) = self.try_copy(from, &key, meter).await {
+                return Some(stored);
             }
         }
-        Err(maker)
+        self.find(keys)
     }
 
     /// Like [`Self::copy_from_any`], and waits for a conductor that makes the file. After `None`,
     /// this conductor has to make it. The others wait for as long as `meter` advances, which is
-    /// the meter of the first key.
-    ///
-    /// A conductor begins only if it has seen no other claim while it had one itself. Of several
-    /// claims, that of the lowest id stays.
-    pub(super) async fn copy_or_claim(&self, keys: &[&str], meter: &Meter) -> Option<Arc<Stored>> {
-        let (me, mut is_claimed) = (self.peers.get()?.me, true);
+    /// the meter of the first key and of `source`.
+    pub(super) async fn copy_or_claim(
+        &self,
+        keys: &[&str],
+        source: &str,
+        meter: &Meter,
+    ) -> Option<Arc<Stored>> {
+        let peers = self.peers.get()?;
+        let mut claim = Claim::new(peers.me);
         loop {
             meter.begin(Waiting, None);
-            meter.set_claimed(is_claimed);
-            match self.copy_or_find_maker(keys).await {
-                Ok(stored) => return Some(stored),
-                Err(None) if is_claimed => return None,
-                Err(None) => is_claimed = true,
-                Err(Some(maker)) => {
-                    is_claimed &= me < maker;
-                    meter.set_claimed(is_claimed);
-                    sleep(POLL_INTERVAL).await;
+            meter.set_claimed(claim.is_claimed);
+            if let Some(stored) = self.find(keys) {
+                return Some(stored);
+            }
+            let next = claim.next(&peers.offers(keys, source).await);
+            meter.set_claimed(claim.is_claimed);
+            match next {
+                Next::Copy(from, key) => {
+                    if let Some(stored) = self.try_copy(from, &key, meter).await {
+                        return Some(stored);
+                    }
                 }
+                Next::Wait => sleep(POLL_INTERVAL).await,
+                Next::Ask => {}
+                Next::Begin => return None,
             }
         }
+    }
+
+    async fn try_copy(&self, from: ConductorId, key: &str, meter: &Meter) -> Option<Arc<Stored>> {
+        meter.follow(self.received(key));
+        let report = |error: &String| {
+            tracing::debug!(conductor = %from, error, "got no copy of an image");
+        };
+        self.copy_from(from, key).await.inspect_err(report).ok()
     }
 
     /// Copies and verifies the image with this key, unless its content is in the store.
@@ -183,13 +214,13 @@ impl Images {
         let peers = self.peers.get().ok_or(STARTING)?;
         let _slot = self.download_slots.acquire().await;
         let (store, key) = (Arc::clone(&self.store), label.key.clone());
-        let meter = self.meters.of(&key);
+        let meter = self.received(&key);
         meter.begin(Copying, None);
         let (sender, mut pieces) = mpsc::channel::<Vec<u8>>(1);
         // The draft stays on one thread, because even dropping it is a file call. The store limits
         // its size. An empty piece is the last one.
         let write = background::run(move || {
-            let mut draft = store.draft(None)?;
+            let mut draft = store.draft(None)?.for_key(&label.key);
             loop {
                 match pieces.blocking_recv().ok_or(io::ErrorKind::UnexpectedEof)? {
                     piece if piece.is_empty() => break,
@@ -236,14 +267,20 @@ impl Images {
 
     /// Returns the meter of what other conductors have read of a file.
     fn sent(&self, key: &str) -> Arc<Meter> {
-        self.meters.of(&format!("sent {key}"))
+        self.meters.of(&format!("sent {key}"), "")
     }
 
-    /// Responds to [`FileRequest::Name`].
-    pub(crate) fn offer(&self, key: &str) -> FileResponse {
+    /// Returns the meter of this conductor's copy of a file.
+    fn received(&self, key: &str) -> Arc<Meter> {
+        self.meters.of(&format!("received {key}"), "")
+    }
+
+    /// Responds to [`FileRequest::Find`], and without a `source` to [`FileRequest::Name`].
+    pub(crate) fn offer(&self, keys: &[Box<str>], source: Option<&str>) -> FileResponse {
         // In this order, because the work stores its file before it ends.
-        let is_pending = self.meters.of(key).is_worth_waiting();
-        match self.store.get(key) {
+        let first = keys.first();
+        let is_pending = first.is_some_and(|key| self.meters.is_worth_waiting(key, source));
+        match self.store.first_of(keys) {
             Some(stored) => FileResponse::Name(stored.label().file_name().into()),
             None if is_pending => FileResponse::Pending,
             None => FileResponse::Failed(MISSING.into()),

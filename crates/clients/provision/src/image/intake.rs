@@ -9,7 +9,7 @@ use super::format::{self, Format, HEAD_BYTES, ImageType};
 use super::gzip::{Content, GzipWriter};
 use super::progress::Meter;
 use super::qcow2::{Allocated, Qcow2};
-use crate::store::{Coding, Draft, Label, Store, Stored};
+use crate::store::{Coding, Draft, Label, Sizes, Store, Stored};
 use baton_model::port::provision::PreparationStage::{Checking, Converting, Downloading};
 use std::io::{self, BufReader, Read, Seek, Write};
 use std::sync::Arc;
@@ -17,12 +17,6 @@ use tokio_util::sync::CancellationToken;
 
 /// Size of the copy buffer.
 const BUFFER_BYTES: usize = 256 << 10;
-
-/// A qcow2 file is converted later only if the store has room for this many files of its size. The
-/// conversion must then not fail for lack of room. It is rarely a third larger than the file.
-const ROOM_FOR_FILES: u64 = 4;
-/// Compression shrinks the empty space of a disk by a factor of about twice this number.
-const ZEROS_RATIO: u64 = 500;
 
 /// The parameters for importing one image into the store.
 #[derive(Clone)]
@@ -103,7 +97,8 @@ impl ImageImport {
     }
 
     fn packing(&self) -> Result<GzipWriter<Draft>, ImageError> {
-        GzipWriter::new(self.draft(None)?).map_err(|error| self.stopped(&error))
+        let draft = self.draft(None)?.for_key(&self.key);
+        GzipWriter::new(draft).map_err(|error| self.stopped(&error))
     }
 
     fn head(&self, source: &mut impl Read) -> Result<Vec<u8>, ImageError> {
@@ -164,13 +159,16 @@ impl ImageImport {
         let (bytes, found) = self.copy_checked(source, &mut original)?;
         let file = || original.reader().map_err(|error| self.stopped(&error));
         let mut disk = self.open_qcow2(file()?)?;
-        let needed = ROOM_FOR_FILES * bytes + disk.size() / ZEROS_RATIO;
+        let sizes = Sizes {
+            file: bytes,
+            disk: disk.size(),
+        };
         // Only the deploy agent can convert zstd images, and only the conductor can convert images
         // with subclusters. For all other images, `force_raw` decides.
         let key = if disk.header.is_zstd || !self.rules.force_raw && !disk.header.is_extended {
             &self.key
         } else if let Some(key) = &self.source_key
-            && self.store.room().is_ok_and(|room| room >= needed)
+            && self.store.could_reserve(sizes)
         {
             self.meter.begin(Checking, None);
             self.checked_head(&mut disk)?;

@@ -6,11 +6,12 @@
 //!
 //! The file is kept in the store, the conductor's cache on disk. The file's key in the store
 //! consists of the image's checksum and a `Scope`, which says who is allowed to use the cached
-//! copy. The URL is not part of the key, so the machines of one project share one download even if
+//! copy. The URL is not part of the key, so the machines of one project share one file even if
 //! they name different mirrors or signed URLs.
 
 mod beside;
 mod checksum;
+mod claim;
 mod compression;
 mod copies;
 mod direct;
@@ -26,10 +27,13 @@ mod layout;
 mod listing;
 pub(crate) mod local;
 mod oci;
+mod original;
 mod pipeline;
 mod progress;
 mod qcow2;
 mod scope;
+#[cfg(test)]
+mod simulation;
 mod spec;
 mod temp_url;
 
@@ -132,15 +136,20 @@ pub struct Image {
     stored: Arc<Stored>,
     name: Box<str>,
     layout: Option<Layout>,
-    /// Set if `stored` is a qcow2 file that still has to be converted: the key of the result.
-    converted_key: Option<Box<str>>,
+    /// Set if `stored` is a qcow2 file that still has to be converted.
+    conversion: Option<original::Conversion>,
 }
 
 impl Image {
     /// Returns the key in the store that the image has once it is ready to be written.
     pub(crate) fn ready_key(&self) -> &str {
-        let converted = self.converted_key.as_deref();
+        let converted = self.conversion.as_ref().map(|one| &one.keys.ready);
         converted.unwrap_or(&self.stored.label().key)
+    }
+
+    /// Whether the image still has to be converted.
+    pub(crate) const fn is_original(&self) -> bool {
+        self.conversion.is_some()
     }
 
     /// Describes the image to an agent that downloads it from a conductor, at `url`.
@@ -256,8 +265,8 @@ impl Images {
     }
 
     /// Returns the image of a node: immediately if the image is in the store, otherwise after it
-    /// has been downloaded, verified and compressed. Concurrent calls for the same image share one
-    /// download, which is cancelled when the futures of all these calls have been dropped.
+    /// has been downloaded, verified and compressed. Concurrent calls for the same image and server
+    /// share one download, which is cancelled when all their futures have been dropped.
     ///
     /// # Errors
     /// See [`ImageError`]. All callers that share a download get the same error.

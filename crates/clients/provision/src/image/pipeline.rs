@@ -1,8 +1,8 @@
 //! Brings an image into the store with as little work as possible, in two parts.
 //!
 //! The first part does all that can refuse the image. It usually ends with the file for the agents.
-//! For a qcow2 image, it ends with the verified *source*, and the second part converts that while
-//! the machines boot.
+//! For a qcow2 image, it ends with the verified *original* and with room for its conversion. The
+//! second part, in `original.rs`, converts that while the machines boot.
 //!
 //! Each part first looks for its result at the other conductors, and under the keys that all scopes
 //! share.
@@ -15,29 +15,30 @@ use super::progress::{Meter, observe};
 use super::scope::Scope;
 use super::spec::{ChecksumSource, ImageSource, ImageSpec};
 use super::{Image, Images, local, name_of, unreadable};
+use crate::need::while_needed;
 use crate::signing::sha256_hex;
 use crate::store::Stored;
 use crate::web::refetch;
 use baton_model::port::BoxFuture;
 use std::io::Read;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use tokio::sync::SemaphorePermit;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// Identifies work that concurrent callers share: the store key of the image and the format that
-/// the user declared. The format is included because a wrongly declared format fails the download,
-/// and that must not affect callers who declared the right one.
-pub(super) type FlightKey = (Box<str>, Option<Box<str>>);
+/// Identifies work that concurrent callers share: the store key of the image, its server, and the
+/// format that the user declared. A slow server or a wrongly declared format must not affect
+/// callers who named another one.
+pub(super) type FlightKey = (Box<str>, Box<str>, Option<Box<str>>);
 
 pub(super) type Found = Result<Arc<Stored>, ImageError>;
 
 /// The keys of an image in one scope.
-#[derive(Clone)]
-struct Keys {
+#[derive(Clone, Debug)]
+pub(super) struct Keys {
     /// Of the file for the agents.
-    ready: Box<str>,
+    pub(super) ready: Box<str>,
     /// Of a qcow2 file that is verified, and not converted yet.
-    source: Box<str>,
+    pub(super) source: Box<str>,
 }
 
 impl Keys {
@@ -63,8 +64,16 @@ impl Keys {
 }
 
 /// Returns the part of a name that identifies the content.
-fn identity_of(checksum: &Checksum) -> String {
+pub(super) fn identity_of(checksum: &Checksum) -> String {
     format!("{}-{}", checksum.algorithm.name(), checksum.digits)
+}
+
+/// Returns the server of an image, without a login. It is empty for a local file.
+fn server_of(spec: &ImageSpec) -> String {
+    match &spec.source {
+        ImageSource::Web(address) => address.host().to_ascii_lowercase(),
+        ImageSource::File(_) => String::new(),
+    }
 }
 
 impl Images {
@@ -92,13 +101,11 @@ impl Images {
         let is_unique = expected.iter().any(|sum| sum.algorithm != Algorithm::Md5);
         let shared = is_unique.then(|| Keys::new(&name, &Scope::shared()));
         let import = |this: Self, meter| -> BoxFuture<'static, _> {
-            let (spec, keys) = (spec.clone(), keys.clone());
+            let (spec, keys, shared) = (spec.clone(), keys.clone(), shared.clone());
             Box::pin(async move { this.import(&spec, expected, &keys, shared, meter).await })
         };
-        let stored = match self.find(&keys.both()) {
-            Some(stored) => stored,
-            None => self.join(&keys.ready, spec.format.clone(), import).await?,
-        };
+        let (server, format) = (server_of(spec), spec.format.clone());
+        let stored = self.join(&keys.both(), &server, format, import).await?;
         // The image could have been imported for another request, which declared the right format.
         let format = Format::of_name(&stored.label().kind).unwrap_or(Format::Mbr);
         let (declared, permitted) = (spec.format.as_deref(), &self.rules.permitted_formats);
@@ -108,48 +115,20 @@ impl Images {
                 reason: reason.into(),
             }
         })?;
-        Ok(Image {
-            converted_key: (stored.label().key == keys.source).then_some(keys.ready),
+        let image = Image {
             stored,
             name,
             layout: None,
-        })
-    }
-
-    /// Converts an image that [`Images::verify`] has returned, unless it is ready.
-    ///
-    /// # Errors
-    /// The store cannot take the result.
-    pub async fn complete(&self, mut image: Image) -> Result<Image, ImageError> {
-        let Some(key) = image.converted_key.take() else {
-            return Ok(image);
+            conversion: None,
         };
-        let checksum = Checksum {
-            algorithm: Algorithm::Sha256,
-            digits: image.sha256().into(),
-        };
-        let shared = Scope::shared().key(&self.name(identity_of(&checksum), ImageType::WholeDisk));
-        let convert = |this: Self, meter: Arc<Meter>| -> BoxFuture<'static, _> {
-            let (source, shared) = (image.stored(), shared.clone());
-            Box::pin(async move {
-                if let Some(copied) = this.copy_or_claim(&[&shared], &meter).await {
-                    return Ok(copied);
-                }
-                let (import, _running) = this.begin_import(shared, meter).await;
-                this.blocking(move |_| import.convert(source.reader(0)))
-                    .await
-            })
-        };
-        let converted = match self.find(&[&key, &shared]) {
-            Some(stored) => stored,
-            None => self.join(&shared, None, convert).await?,
-        };
-        image.stored = self.link(&key, converted).await?;
+        if image.stored.label().key == keys.source {
+            return self.reserve_or_convert(image, keys, shared).await;
+        }
         Ok(image)
     }
 
     /// Returns the name of an image in URLs, from which its keys are derived.
-    fn name(&self, identity: String, image_type: ImageType) -> Box<str> {
+    pub(super) fn name(&self, identity: String, image_type: ImageType) -> Box<str> {
         // An image that was validated as a whole disk must not be reused as a partition image, or
         // vice versa.
         let name = match image_type {
@@ -173,7 +152,7 @@ impl Images {
 
     /// Returns the file of the first key that the store has.
     pub(crate) fn find(&self, keys: &[&str]) -> Option<Arc<Stored>> {
-        keys.iter().find_map(|key| self.store.get(key))
+        self.store.first_of(keys)
     }
 
     pub(super) async fn link(&self, key: &str, stored: Arc<Stored>) -> Found {
@@ -185,21 +164,42 @@ impl Images {
             .await
     }
 
-    /// Joins the work for `key`, or starts it with `begin`.
-    async fn join(
+    /// Returns the file of one of these keys. Until the store has one, it takes part in the work on
+    /// the first key, which `begin` starts.
+    pub(super) async fn join(
         &self,
-        key: &str,
+        keys: &[&str],
+        server: &str,
         format: Option<Box<str>>,
         begin: impl FnOnce(Self, Arc<Meter>) -> BoxFuture<'static, Found>,
     ) -> Found {
-        let meter = self.meters.of(key);
+        if let Some(stored) = self.find(keys) {
+            return Ok(stored);
+        }
+        let meter = self.meters.of(keys[0], server);
         let begin = || begin(self.clone(), Arc::clone(&meter));
-        let flight = self.flights.join((key.into(), format), begin);
-        observe(self.observer.as_ref(), &meter, flight).await
+        let key = (keys[0].into(), server.into(), format);
+        let flight = observe(
+            self.observer.as_ref(),
+            &meter,
+            self.flights.join(key, begin),
+        );
+        // A quicker server or another conductor can deliver the file meanwhile.
+        let delivered = OnceLock::new();
+        let is_missing = || {
+            if let Some(stored) = self.find(keys) {
+                delivered.get_or_init(|| stored);
+            }
+            delivered.get().is_none()
+        };
+        match while_needed(is_missing, flight).await {
+            Some(found) => found,
+            None => Ok(delivered.into_inner().expect("it has ended the wait")),
+        }
     }
 
     /// Waits for a slot. Dropping the second value frees the slot, and stops the import's thread.
-    async fn begin_import(
+    pub(super) async fn begin_import(
         &self,
         key: Box<str>,
         meter: Arc<Meter>,
@@ -236,13 +236,18 @@ impl Images {
     ) -> Found {
         // Without a checksum, the key describes a file of this host.
         if spec.checksum != ChecksumSource::Unknown
-            && let Some(copied) = self.copy_or_claim(&keys.both(), &meter).await
+            && let Some(copied) = self
+                .copy_or_claim(&keys.both(), &server_of(spec), &meter)
+                .await
         {
             return Ok(copied);
         }
         let mut known = None;
         if let Some(shared) = &shared {
-            known = self.copy_from_any(&shared.both()).await.zip(Some(shared));
+            known = self
+                .copy_from_any(&shared.both(), &meter)
+                .await
+                .zip(Some(shared));
         }
         let (import, _running) = self.begin_import(keys.ready.clone(), meter).await;
         let import = ImageImport {

@@ -1,6 +1,7 @@
 //! The progress of the work on an image. Callers watch it, and other conductors wait for it instead
 //! of doing the same work.
 
+use super::claim::Work;
 use baton_model::port::provision::{OnProgress, Preparation, PreparationStage};
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -8,19 +9,18 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// Other conductors do not wait for work that has not advanced for this long. Its disk may hang.
-const STALLED_AFTER: Duration = Duration::from_secs(30);
-
 /// Measures the work on one file.
 #[derive(Default)]
 pub(super) struct Meter(Mutex<Reading>);
 
-#[derive(Clone, Copy, Default)]
+#[derive(Default)]
 struct Reading {
     /// How far the work has come, and when it has last advanced.
     progress: Option<(Preparation, Instant)>,
     /// Whether this conductor makes the file, or is about to.
     is_claimed: bool,
+    /// The meter of a copy that the work waits for. It replaces `progress`.
+    copy: Option<Arc<Meter>>,
 }
 
 impl Meter {
@@ -30,7 +30,19 @@ impl Meter {
             bytes: 0,
             length,
         };
-        self.lock().progress = Some((preparation, Instant::now()));
+        let mut reading = self.lock();
+        (reading.progress, reading.copy) = (Some((preparation, Instant::now())), None);
+    }
+
+    /// Shows the progress of a copy, until the next stage begins.
+    pub(super) fn follow(&self, copy: Arc<Self>) {
+        self.lock().copy = Some(copy);
+    }
+
+    fn progress(&self) -> Option<(Preparation, Instant)> {
+        let reading = self.lock();
+        let of_copy = reading.copy.as_ref().and_then(|copy| copy.progress());
+        of_copy.or(reading.progress)
     }
 
     pub(super) fn advance(&self, bytes: u64) {
@@ -43,11 +55,13 @@ impl Meter {
         self.lock().is_claimed = is_claimed;
     }
 
-    /// Whether other conductors should wait for this work.
-    pub(super) fn is_worth_waiting(&self) -> bool {
-        let reading = *self.lock();
-        let has_advanced = |(_, at): (_, Instant)| at.elapsed() < STALLED_AFTER;
-        reading.is_claimed && reading.progress.is_some_and(has_advanced)
+    fn work<'a>(&self, source: &'a str) -> Work<'a> {
+        let idle = self.progress().map(|(_, at)| at.elapsed());
+        Work {
+            source,
+            is_claimed: self.lock().is_claimed,
+            idle: idle.unwrap_or(Duration::MAX),
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Reading> {
@@ -55,20 +69,35 @@ impl Meter {
     }
 }
 
-/// The meters of the running work, by the key of its file.
+/// The key of a file, and its server.
+type MeterKey = (Box<str>, Box<str>);
+
+/// The meters of the running work.
 #[derive(Default)]
-pub(super) struct Meters(Mutex<BTreeMap<Box<str>, Weak<Meter>>>);
+pub(super) struct Meters(Mutex<BTreeMap<MeterKey, Weak<Meter>>>);
 
 impl Meters {
-    /// Returns the meter of a key. It is a new one unless somebody holds it.
-    pub(super) fn of(&self, key: &str) -> Arc<Meter> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+    /// Returns the meter of a key and a source. It is a new one unless somebody holds it.
+    pub(super) fn of(&self, key: &str, source: &str) -> Arc<Meter> {
+        let (mut all, key) = (self.lock(), (key.into(), source.into()));
         all.retain(|_, meter| meter.strong_count() > 0);
-        all.get(key).and_then(Weak::upgrade).unwrap_or_else(|| {
+        all.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
             let meter = Arc::default();
-            all.insert(key.into(), Arc::downgrade(&meter));
+            all.insert(key, Arc::downgrade(&meter));
             meter
         })
+    }
+
+    /// Whether any work on this key is [worth waiting for](Work::is_worth_waiting).
+    pub(super) fn is_worth_waiting(&self, key: &str, source: Option<&str>) -> bool {
+        self.lock().iter().any(|((other, own), meter)| {
+            let meter = meter.upgrade().filter(|_| **other == *key);
+            meter.is_some_and(|meter| meter.work(own).is_worth_waiting(source))
+        })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<MeterKey, Weak<Meter>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -93,8 +122,7 @@ pub(super) async fn observe<T>(
         if let Ok(result) = timeout(observer.interval, &mut work).await {
             return result;
         }
-        let progress = meter.lock().progress;
-        if let Some((preparation, at)) = progress
+        if let Some((preparation, at)) = meter.progress()
             && reported.replace(at) != Some(at)
         {
             (observer.on_progress)(preparation);
@@ -105,6 +133,7 @@ pub(super) async fn observe<T>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::image::claim::STALLED_AFTER;
     use tokio::time::sleep;
 
     #[tokio::test(start_paused = true)]
@@ -121,10 +150,10 @@ mod tests {
             for _ in 0..2 {
                 meter.advance(7);
                 sleep(STALLED_AFTER / 2).await;
-                assert!(meter.is_worth_waiting());
+                assert!(meter.work("").is_worth_waiting(None));
             }
             sleep(STALLED_AFTER).await;
-            assert!(!meter.is_worth_waiting());
+            assert!(!meter.work("").is_worth_waiting(None));
         };
         observe(Some(&observer), &meter, work).await;
         assert_eq!(*reported.lock().unwrap(), [7, 14]);

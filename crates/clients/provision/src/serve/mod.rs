@@ -33,6 +33,7 @@ use crate::config_drive::ConfigDrive;
 use crate::flight::Flights;
 use crate::image::{Image, ImageError, Images};
 use crate::iso::Extents;
+use crate::need::while_needed;
 use crate::store::{Coding, Stored};
 use crate::web::Web;
 use baton_model::ids::NodeId;
@@ -153,7 +154,7 @@ pub struct Files {
     /// Running image preparations (download, verification, compression), indexed by the access key
     /// of the attempt and not by node. A preparation can outlast its deployment, and the node's
     /// next deployment must not reuse that preparation.
-    preparations: Flights<Box<str>, Result<Image, ImageError>>,
+    preparations: Flights<Box<str>, Option<Result<Image, ImageError>>>,
     checksums: firmware::Checksums,
     /// Each running download of a ramdisk has a clone.
     ramdisks: Arc<()>,
@@ -291,7 +292,11 @@ impl Files {
         {
             return None;
         }
-        let url = self.images.peers.get()?.files_url_of_owner(&record).await?;
+        // The machine has this conductor's kernel, which needs the ramdisk of the same build.
+        let image = self.attempts.find(node, key)?.image;
+        let ramdisk = self.boots.ramdisk_fingerprint(&image);
+        let peers = self.images.peers.get()?;
+        let url = peers.files_url_of_owner(&record, ramdisk).await?;
         // Many builds of iPXE have no TLS.
         let url = url
             .starts_with("http://")
@@ -436,13 +441,18 @@ impl Files {
 
     /// Returns the image of a node. If the conductors share a virtual IP address, the request can
     /// reach a conductor that does not manage the node and has to download the image first. That
-    /// download continues if the agent disconnects, because the agent will retry.
+    /// download continues if the agent disconnects, because the agent will retry. It ends with the
+    /// attempt.
     async fn image(&self, attempt: &Attempt, node: Arc<NodeRecord>) -> Result<Image, Refusal> {
         let preparation = self.preparations.spawn(attempt.key.clone(), || {
-            let images = self.images.clone();
-            Box::pin(async move { images.prepare(&node).await })
+            let (images, attempts) = (self.images.clone(), Arc::clone(&self.attempts));
+            let key = attempt.key.clone();
+            Box::pin(async move {
+                let is_current = || attempts.is_current(node.id, &key);
+                while_needed(is_current, images.prepare(&node)).await
+            })
         });
-        let image = preparation.await;
+        let image = preparation.await.ok_or_else(gone)?;
         image.map_err(|error| Refusal(StatusCode::BAD_GATEWAY, error.to_string()))
     }
 

@@ -24,6 +24,8 @@ pub(crate) struct Draft {
     store: Arc<Store>,
     file: File,
     path: PathBuf,
+    /// The key whose reservation the file may use, if any.
+    key: Box<str>,
     written: u64,
     /// Up to this size, the disk has room.
     checked: u64,
@@ -43,10 +45,17 @@ impl Draft {
             store,
             file,
             path,
+            key: "".into(),
             written: 0,
             checked: 0,
             is_kept: false,
         })
+    }
+
+    /// Lets the file use the room that is reserved for this key, if there is any.
+    pub(crate) fn for_key(mut self, key: &str) -> Self {
+        self.key = key.into();
+        self
     }
 
     /// Opens the written data for reading from the start.
@@ -79,7 +88,7 @@ impl Write for Draft {
         }
         while end > self.checked {
             self.file.sync_data()?;
-            self.store.make_room_on_disk(PORTION_BYTES)?;
+            self.store.make_room_on_disk(&self.key, PORTION_BYTES)?;
             self.checked += PORTION_BYTES;
         }
         self.file.write_all(bytes)?;

@@ -21,12 +21,17 @@
 mod draft;
 mod label;
 mod reader;
+mod reservation;
+pub(crate) mod room;
 
 pub(crate) use draft::Draft;
 pub use label::Coding;
 pub(crate) use label::Label;
+pub(crate) use reservation::Reservation;
+pub(crate) use room::Sizes;
 
 use baton_model::env::Clock;
+use room::{Room, Usage};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
@@ -93,6 +98,7 @@ struct Files {
     used: u64,
     /// The files that have left `by_key`, and are still in the directory.
     evicted: Vec<Arc<Stored>>,
+    room: Room,
 }
 
 /// A file of the store. It is not evicted while it is referenced outside the store.
@@ -195,7 +201,14 @@ impl Store {
 
     /// Returns the file with this key and marks it as recently used.
     pub(crate) fn get(&self, key: &str) -> Option<Arc<Stored>> {
-        let stored = self.lock().by_key.get(key).cloned()?;
+        self.first_of(&[key])
+    }
+
+    /// Like [`Self::get`], for the first of these keys that the store has.
+    pub(crate) fn first_of(&self, keys: &[impl AsRef<str>]) -> Option<Arc<Stored>> {
+        let files = self.lock();
+        let mut found = keys.iter().filter_map(|key| files.by_key.get(key.as_ref()));
+        let stored = Arc::clone(found.next()?);
         stored.used_at.store(self.clock.wall().0, Ordering::Relaxed);
         Some(stored)
     }
@@ -244,8 +257,26 @@ impl Store {
         draft.keep(label)
     }
 
+    /// Removes a file, even if it is in use. Its readers can go on.
+    pub(crate) fn discard(&self, key: &str) {
+        let _directory = self.lock_directory();
+        let mut files = self.lock();
+        if let Some(stored) = files.by_key.remove(key) {
+            files.delete(stored);
+        }
+        drop(files);
+        self.remove_evicted();
+    }
+
+    fn usage(&self) -> Usage {
+        Usage {
+            limit: self.options.bytes_max,
+            in_use: self.lock().bytes_in_use(),
+        }
+    }
+
     /// Returns how many bytes the store could hold if it evicted all files.
-    pub(crate) fn room(&self) -> io::Result<u64> {
+    fn room(&self) -> io::Result<u64> {
         let on_disk = free(&self.options.path)?.saturating_add(self.used());
         let on_disk = on_disk.saturating_sub(self.options.reserve);
         Ok(on_disk.min(self.options.bytes_max))
@@ -272,6 +303,8 @@ impl Store {
         self.save_times_of_use(std::mem::replace(&mut *cleaned_at, now));
         let oldest = now.saturating_sub(age_max);
         while self.evict(|stored| stored.used_at.load(Ordering::Relaxed) < oldest) {}
+        // The store exceeds its limit only for as long as its files are in use.
+        while self.used() > self.options.bytes_max && self.evict(|_| true) {}
         let is_short = || free(&self.options.path).is_ok_and(|free| free < self.options.reserve);
         while is_short() && self.evict(|_| true) {}
     }
@@ -319,17 +352,22 @@ impl Store {
         self.lock().used
     }
 
-    /// Checks that the disk can take `bytes` more. Evicts the least recently used files if
-    /// necessary.
-    fn make_room_on_disk(&self, bytes: u64) -> io::Result<()> {
+    /// Checks that the disk can take `bytes` more of the file with this key, beside the reserved
+    /// room. Evicts the least recently used files if necessary.
+    fn make_room_on_disk(&self, key: &str, bytes: u64) -> io::Result<()> {
         let _directory = self.lock_directory();
+        let needed = self.lock().room.before_write(key, bytes);
         loop {
             let (free, reserve) = (free(&self.options.path)?, self.options.reserve);
-            if free >= reserve.saturating_add(bytes) {
+            if free >= reserve.saturating_add(needed) {
                 return Ok(());
             } else if !self.evict(|_| true) {
+                let reserved = match self.lock().room.reserved().div_ceil(1 << 20) {
+                    0 => String::new(),
+                    size => format!(" and {size} MiB for the conversion of other images"),
+                };
                 return Err(self.full(&format!(
-                    "is on a disk with {} MiB free, of which {} MiB are kept for the conductor itself, and all files in it are in use",
+                    "is on a disk with {} MiB free, of which {} MiB are kept for the conductor itself{reserved}, and all files in it are in use",
                     free >> 20,
                     reserve >> 20
                 )));
@@ -346,12 +384,12 @@ impl Store {
             remove(draft);
             return Ok(linked);
         }
-        let others_max = self.options.bytes_max.saturating_sub(stored.disk_bytes);
-        let in_use = self.lock().bytes_in_use();
-        if in_use > others_max {
-            let (size, in_use) = (stored.disk_bytes.div_ceil(1 << 20), in_use >> 20);
+        let (usage, now) = (self.usage(), self.clock.wall().0);
+        let (key, bytes) = (&stored.label.key, stored.disk_bytes);
+        let Some(others_max) = self.lock().room.admit(key, bytes, usage, now) else {
+            let (size, in_use) = (bytes.div_ceil(1 << 20), usage.in_use >> 20);
             return Err(self.too_large(&format!("{size} MiB, beside {in_use} MiB that are in use")));
-        }
+        };
         while self.used() > others_max && self.evict(|_| true) {}
         fs::rename(draft, &stored.path)?;
         Ok(self.publish(stored))
@@ -438,6 +476,8 @@ impl Files {
             return false;
         };
         if let Some(stored) = self.by_key.remove(&key) {
+            let used_at = stored.used_at.load(Ordering::Relaxed);
+            self.room.note_eviction(&key, used_at);
             self.delete(stored);
         }
         true

@@ -230,3 +230,58 @@ fn a_lookup_does_not_wait_for_a_change_of_the_directory() {
     store.clean_up();
     assert_eq!(modified(), UNIX_EPOCH + Duration::from_millis(500));
 }
+
+#[test]
+fn a_reserved_conversion_is_stored_whatever_has_come_into_use_since() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(options(dir.path()), Arc::new(ManualClock::default())).unwrap();
+    let sizes = Sizes {
+        file: 3 * MIB,
+        disk: 0,
+    };
+    let _original = put(&store, "original", sizes.file).unwrap();
+    let first = store.reserve("converted", sizes);
+    let _other = put(&store, "other", 27 * MIB).unwrap();
+    let second = store.reserve("converted", sizes);
+    assert!(first.is_granted && second.is_granted);
+    assert!(!store.reserve("late", sizes).is_granted);
+    drop(first);
+    assert!(store.lock().room.reserved() > sizes.file);
+    put(&store, "late", 4 * MIB).unwrap_err();
+    put(&store, "converted", 4 * MIB).unwrap();
+    store.discard("original");
+    assert_eq!((store.used(), store.lock().room.reserved()), (31 * MIB, 0));
+    store.clean_up();
+    assert_eq!(store.used(), 27 * MIB);
+}
+
+#[test]
+fn no_other_file_takes_the_reserved_room_on_the_disk() {
+    let (mut room, sizes) = (Room::default(), Sizes { file: 10, disk: 0 });
+    let usage = Usage {
+        limit: 1000,
+        in_use: 10,
+    };
+    assert!(!room.hold("a", sizes, usage, 29));
+    assert!(room.hold("a", sizes, usage, 30));
+    assert_eq!(room.before_write("other", 8), 15 + 8);
+    let own = [(); 3].map(|()| room.before_write("a", 8));
+    assert_eq!(own, [0, 0, 8]);
+}
+
+#[test]
+fn a_file_that_was_evicted_during_an_erasure_comes_back() {
+    let (dir, clock) = (
+        tempfile::tempdir().unwrap(),
+        Arc::new(ManualClock::default()),
+    );
+    let store = Store::open(options(dir.path()), clock.clone()).unwrap();
+    for key in ["verified", "old"] {
+        drop(put(&store, key, 2 * MIB).unwrap());
+    }
+    let _other = put(&store, "other", 29 * MIB).unwrap();
+    assert!(store.get("verified").is_none());
+    put(&store, "verified", 2 * MIB).unwrap();
+    clock.0.store(25 * 3600 * 1000, Ordering::Relaxed);
+    put(&store, "old", 2 * MIB).unwrap_err();
+}

@@ -288,6 +288,26 @@ async fn a_call_that_is_given_up_leaves_nothing_behind() {
 }
 
 #[tokio::test]
+async fn a_quick_mirror_does_not_wait_for_a_slow_one_and_ends_its_download() {
+    let disk = disk();
+    let slow = FileServer::start([("/a", Page::Promise(1 << 20))]).await;
+    let quick = FileServer::start([("/a", Page::File(disk.clone()))]).await;
+    let rig = Fixture::new(WebOptions {
+        silence_max: Duration::from_secs(60),
+        duration_max: Duration::from_secs(60),
+        ..short_timeouts()
+    });
+    let from = |server: &FileServer| {
+        rig.prepare(json!({ "image_source": server.url("/a"), "image_checksum": sha256(&disk) }))
+    };
+    let (first, second) = tokio::join!(from(&slow), from(&quick));
+    for image in [first, second] {
+        assert_eq!(image.unwrap().sha256(), sha256(&disk));
+    }
+    assert_eq!((slow.seen().len(), quick.seen().len()), (1, 1));
+}
+
+#[tokio::test]
 async fn local_files_are_read_again_after_a_change_only() {
     let rig = Fixture::new(short_timeouts());
     let path = rig.dir.path().join("a.raw");
@@ -409,6 +429,7 @@ async fn a_qcow2_image_is_refused_before_its_conversion_and_converted_once_for_a
             (&*sha256(&disk()), "raw")
         );
     }
+    assert_eq!(sh(dir, "find store -name '*.plain'"), b"", "no original");
 }
 
 #[tokio::test]

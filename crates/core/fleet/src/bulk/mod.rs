@@ -21,11 +21,15 @@ use baton_model::state::ClusterState;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
 /// Maximum number of machines that one operation works on at once: half of the concurrent BMC calls
 /// that the sync pool allows.
 pub const AT_ONCE_MAX: usize = 1024;
+
+/// How often a waiting operation looks whether it was cancelled, or its login revoked.
+const CANCELLATION_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How an operation is paced.
 #[derive(Clone, Copy)]
@@ -144,6 +148,13 @@ impl<T> Operation<T> {
     #[must_use]
     pub fn is_cancelled(&self) -> bool {
         self.lines.is_closed() || self.backend.stop_reason().is_some()
+    }
+
+    /// Waits until [`Self::is_cancelled`].
+    pub async fn cancelled(&self) {
+        while !self.is_cancelled() {
+            drop(tokio::time::timeout(CANCELLATION_INTERVAL, self.lines.closed()).await);
+        }
     }
 
     /// Sends the client a line about one machine.

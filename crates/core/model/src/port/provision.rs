@@ -147,6 +147,35 @@ pub enum FileRequest {
     /// Asks for the URL at which the receiver serves machines.
     #[serde(serialize_with = "Since::<7>::unit_variant")]
     FilesUrl,
+    /// Like `Name`, for the first of several files. Only a download from `source` is pending.
+    #[serde(serialize_with = "Since::<8>::variant")]
+    Find(Box<WantedFile>),
+    /// Has the receiver copy a qcow2 file, reserve room for its conversion, and get that too.
+    #[serde(serialize_with = "Since::<8>::variant")]
+    CopyOriginal(Box<OriginalFile>),
+    /// Like `FilesUrl`, if the receiver gives this node the ramdisk with this fingerprint.
+    #[serde(serialize_with = "Since::<8>::variant")]
+    RamdiskUrl((NodeId, Box<str>)),
+}
+
+/// The file of [`FileRequest::Find`].
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct WantedFile {
+    /// The keys that it can have. The work on it is known by the first one.
+    pub keys: Vec<Box<str>>,
+    /// The server from which the sender would download it, if any.
+    pub source: Box<str>,
+}
+
+/// The file of [`FileRequest::CopyOriginal`].
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct OriginalFile {
+    /// Its key.
+    pub key: Box<str>,
+    /// The key of its conversion.
+    pub ready_key: Box<str>,
+    /// A conductor that has it.
+    pub from: ConductorId,
 }
 
 /// The response to a [`FileRequest`].

@@ -48,7 +48,8 @@ impl FilePeers for Network {
         Box::pin(async move {
             sleep(delay()).await;
             let response = match request {
-                FileRequest::Name(key) => images.offer(&key),
+                FileRequest::Name(key) => images.offer(&[key], None),
+                FileRequest::Find(file) => images.offer(&file.keys, Some(&file.source)),
                 FileRequest::Read { key, offset } => {
                     self.transfers.fetch_add(u64::from(offset == 0), Relaxed);
                     FileResponse::Bytes(images.read_piece(&key, offset).await.unwrap())
@@ -139,7 +140,7 @@ async fn a_conductor_imports_the_image_itself_when_the_other_gives_up() {
     let digits = node.instance_info.summary_map()["image_checksum"].clone();
     let meter = conductors[2]
         .meters
-        .of(&format!("sha256-{}", digits.as_str().unwrap()));
+        .of(&format!("sha256-{}", digits.as_str().unwrap()), "");
     meter.begin(Copying, None);
     meter.set_claimed(true);
     let mut prepared = Box::pin(conductors[0].prepare(&node));
@@ -147,4 +148,20 @@ async fn a_conductor_imports_the_image_itself_when_the_other_gives_up() {
     drop(meter);
     prepared.await.unwrap();
     assert_eq!(network.transfers.load(Relaxed), 0);
+}
+
+#[tokio::test]
+async fn no_conductor_waits_for_the_download_from_another_server() {
+    let (dir, network) = (tempfile::tempdir().unwrap(), Arc::<Network>::default());
+    let (conductors, node) = cluster(dir.path(), &network);
+    let digits = node.instance_info.summary_map()["image_checksum"].clone();
+    let key = format!("sha256-{}", digits.as_str().unwrap());
+    let meter = conductors[2].meters.of(&key, "slow.example");
+    meter.begin(Copying, None);
+    meter.set_claimed(true);
+    let prepared = timeout(
+        crate::image::claim::STALLED_AFTER / 2,
+        conductors[0].prepare(&node),
+    );
+    assert_eq!(prepared.await.unwrap().unwrap().bytes(), 512);
 }

@@ -156,7 +156,12 @@ impl Checked {
             },
         };
         let (began, times) = (caller.now(), Arc::clone(&caller.admin.stage_times));
-        let image = self.images.check(*self.sample, targets).await?;
+        let image = tokio::select! {
+            biased;
+            image = self.images.check(*self.sample, targets) => image?,
+            // Dropping the check ends its downloads, unless another deployment needs them.
+            () = operation.cancelled() => return Err("cancelled".to_owned()),
+        };
         if !self.is_dry_run {
             let check = times.image_checked(began, self.nodes.len());
             let nodes = self.nodes.iter().map(|node| node.id).collect();
