@@ -88,12 +88,7 @@ pub(crate) async fn report(cluster: Cluster, running: RunningConfig) {
         let round = tokio::task::spawn_blocking(move || {
             let (expiry, checksums) = &mut kept;
             let backups = config.cluster.backup_directory.as_deref();
-            let network = || {
-                (
-                    host_network::addresses(),
-                    host_network::macs("/sys/class/net".as_ref()),
-                )
-            };
+            let network = || (host_network::addresses(), host_network::macs());
             let (addresses, macs) = has_plans.then(network).unwrap_or_default();
             let facts = HostFacts {
                 addresses,

@@ -17,6 +17,27 @@ pub(crate) fn deployments_of_site(state: &ClusterState) -> usize {
     usize::try_from(count).unwrap_or(usize::MAX)
 }
 
+/// Orders the machines so that the models take turns, and a first wave has each of them. `running`
+/// has the models of the machines in progress.
+pub fn take_turns<T>(
+    machines: impl Iterator<Item = T>,
+    running: impl Iterator<Item = u32>,
+    model_of: impl Fn(&T) -> u32,
+) -> Vec<T> {
+    let mut counts = BTreeMap::<u32, usize>::new();
+    let mut turn = |model| {
+        let count = counts.entry(model).or_default();
+        *count += 1;
+        *count
+    };
+    for model in running {
+        turn(model);
+    }
+    let mut all: Vec<_> = machines.map(|one| (turn(model_of(&one)), one)).collect();
+    all.sort_by_key(|(turn, _)| *turn);
+    all.into_iter().map(|(_, one)| one).collect()
+}
+
 /// The room for further machines.
 pub(crate) struct Places {
     proven: BTreeSet<u32>,
@@ -97,8 +118,12 @@ impl Widening {
         }
     }
 
-    /// Gives the machine a place, if one is free.
-    pub(crate) fn start(&self, node: NodeId, of_site: usize) -> bool {
+    /// Gives a place to the first machine that can have one, and returns its position.
+    pub(crate) fn start(
+        &self,
+        nodes: impl Iterator<Item = NodeId>,
+        of_site: usize,
+    ) -> Option<usize> {
         let mut started = self.lock();
         let running = started.running.iter();
         let running = running.map(|(node, stage)| (self.models[node], *stage));
@@ -107,11 +132,11 @@ impl Widening {
             .iter()
             .map(|model| (*model, Stage::Succeeded));
         let mut places = Places::new(self.at_once, self.widened, of_site, running.chain(proven));
-        let has_place = places.take(self.models[&node]);
-        started
-            .running
-            .extend(has_place.then_some((node, Stage::Comparing)));
-        has_place
+        let is_full = places.wide == 0 || places.narrow == 0 && places.proven.is_empty();
+        let mut nodes = nodes.enumerate().take_while(|_| !is_full);
+        let (position, node) = nodes.find(|(_, node)| places.take(self.models[node]))?;
+        started.running.insert(node, Stage::Comparing);
+        Some(position)
     }
 
     pub(crate) fn enter(&self, node: NodeId, stage: Stage) {
@@ -144,6 +169,18 @@ mod tests {
             // A model that is not proven gets no places beyond the limit.
             let models = [0; 9].into_iter().chain([1; 9]);
             assert_eq!(models.filter(|model| places.take(*model)).count(), free);
+        }
+    }
+
+    #[test]
+    fn models_take_turns_and_each_keeps_its_order() {
+        for (running, expected) in [
+            (vec![], [10, 20, 30, 11, 21, 12]),
+            (vec![1, 1], [20, 30, 21, 10, 11, 12]),
+        ] {
+            let machines = [10, 11, 12, 20, 21, 30].into_iter();
+            let found = take_turns(machines, running.into_iter(), |machine| machine / 10);
+            assert_eq!(found, expected);
         }
     }
 

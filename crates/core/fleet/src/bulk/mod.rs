@@ -20,6 +20,7 @@ use baton_model::rollout::Counts;
 use baton_model::state::ClusterState;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -100,6 +101,16 @@ pub struct Operation<T> {
 type NodeOf<T> = fn(&T) -> NodeId;
 
 impl Operation<NodeId> {
+    /// Keeps only these machines, in this order.
+    pub fn keep(&mut self, nodes: impl Iterator<Item = NodeId>) {
+        let items = self.items.drain(..).map(|item| (item.value, item));
+        let mut items: BTreeMap<_, _> = items.collect();
+        self.items = nodes.filter_map(|node| items.remove(&node)).collect();
+        let total = self.items.len();
+        self.counts
+            .send_modify(|counts| (counts.total, counts.waiting) = (total, total));
+    }
+
     pub(crate) fn widen(&mut self, widening: Arc<Widening>) {
         self.widening = Some((widening, |node| *node));
     }
@@ -213,16 +224,16 @@ impl<T> Operation<T> {
     ) {
         let (total, limits, mut summary) = (self.items.len(), self.limits, Summary::default());
         let (mut rest, mut running) = (
-            std::mem::take(&mut self.items).into_iter().peekable(),
+            VecDeque::from(std::mem::take(&mut self.items)),
             FuturesUnordered::new(),
         );
         let widening = self.widening.take();
-        let take_place = |item: &Item<T>, running| match &widening {
+        let take_place = |rest: &VecDeque<Item<T>>, running| match &widening {
             Some((widening, node_of)) => {
                 let of_site = deployments_of_site(&self.backend.state().read());
-                widening.start(node_of(&item.value), of_site)
+                widening.start(rest.iter().map(|item| node_of(&item.value)), of_site)
             }
-            None => running < limits.at_once.max(1),
+            None => (running < limits.at_once.max(1)).then_some(0),
         };
         let has_new_place = || async {
             match &widening {
@@ -235,7 +246,7 @@ impl<T> Operation<T> {
                 && summary.counted <= limits.failures
                 && (limits.is_emergency || !self.is_cancelled())
                 && let Some(Item { name, place, value }) =
-                    rest.next_if(|item| take_place(item, running.len()))
+                    take_place(&rest, running.len()).and_then(|at| rest.remove(at))
             {
                 let runner = Runner {
                     backend: Arc::clone(&self.backend),

@@ -20,6 +20,7 @@ mod site;
 mod tests;
 
 pub use preview::{preview, twins};
+pub use raid::{missing_part, names_controller};
 pub use site::ConductorHosts;
 
 use crate::backend::Request;

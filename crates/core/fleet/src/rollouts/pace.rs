@@ -1,7 +1,7 @@
 //! Chooses the machines that a rollout starts next.
 
 use crate::bulk::AT_ONCE_MAX;
-use crate::places::Places;
+use crate::places::{Places, take_turns};
 use baton_model::rollout::{Machine, Rollout, RolloutCommand, Rollouts, Stage, Status};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -57,8 +57,18 @@ pub(super) fn start(
     };
     let machines = rollouts.machines(rollout.id);
     let waiting = machines.filter(|machine| machine.stage == Stage::Waiting);
-    let started = waiting.filter(may_start).take(room);
-    let indexes: Vec<u32> = started.map(|machine| machine.id.index).collect();
+    let waiting = match &settings.deployment {
+        Some(deployment) if !deployment.overwrite => {
+            let machines = rollouts.machines(rollout.id);
+            let running = machines.filter(|machine| machine.stage.is_in_progress());
+            let model_of = |machine: &&Machine| machine.selected.model;
+            take_turns(waiting, running.map(|one| model_of(&one)), model_of)
+        }
+        _ => waiting.collect(),
+    };
+    let started = waiting.into_iter().filter(may_start).take(room);
+    let mut indexes: Vec<u32> = started.map(|machine| machine.id.index).collect();
+    indexes.sort_unstable();
     (!indexes.is_empty()).then_some(RolloutCommand::Start {
         rollout: rollout.id,
         expect: rollout.revision,

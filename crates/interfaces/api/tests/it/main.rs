@@ -31,6 +31,7 @@ mod policies;
 mod records;
 mod resources;
 mod rollouts;
+mod survey;
 mod tenants;
 mod versions;
 mod without_majority;

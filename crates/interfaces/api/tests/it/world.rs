@@ -207,6 +207,8 @@ pub(crate) struct Owner {
     pub(crate) requests: Mutex<Vec<(NodeId, RequestId, NodeRequest)>>,
     pub(crate) injected_error: Mutex<Option<NodeError>>,
     pub(crate) on_password: Mutex<Option<OnPassword>>,
+    /// What the BMCs of nodes say about their hardware. The other BMCs do not respond to that.
+    pub(crate) hardware: Mutex<std::collections::BTreeMap<NodeId, machine::CallResponse>>,
 }
 
 /// Carries out a request about a BMC's password.
@@ -261,6 +263,16 @@ impl NodeGateway for Owner {
                     }
                     let networks = machine::CallResponse::PhysicalNetworks(Vec::new());
                     Ok(NodeResponse::Machine(Box::new(networks)))
+                }
+                NodeRequest::Ask(Call::Identify | Call::ReadInventory | Call::ReadStorage) => {
+                    let found = self
+                        .hardware
+                        .lock()
+                        .expect("not poisoned")
+                        .get(&node)
+                        .cloned();
+                    let found = found.ok_or_else(|| Refused::new(503, "no response"))?;
+                    Ok(NodeResponse::Machine(Box::new(found)))
                 }
                 NodeRequest::Ask(call) => Ok(NodeResponse::Machine(Box::new(bmc_response(&call)))),
                 NodeRequest::Command(_) => Ok(NodeResponse::Accepted),
@@ -428,6 +440,7 @@ impl World {
             requests: Mutex::default(),
             injected_error: Mutex::default(),
             on_password: Mutex::default(),
+            hardware: Mutex::default(),
         });
         let mut options = ApiOptions {
             enabled: Enabled::everything(),

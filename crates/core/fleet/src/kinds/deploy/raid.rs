@@ -3,14 +3,18 @@
 use baton_model::disks::{Effect, Fate};
 use baton_model::hardware::{Provided, RaidInterface};
 use baton_model::json::Json;
-use baton_model::machine::BootMode;
+use baton_model::machine::{BootMode, Controller};
 use baton_model::node::boot::wanted_mode;
 use baton_model::node::provision::ProvisionState::{Available, DeployFailed};
 use baton_model::node::record::NodeRecord;
+use baton_model::text::one_line;
 use serde_json::{Value, json};
 
 /// After the start of the agent (100), and before `write_image` (80).
 const PRIORITY: u32 = 90;
+
+/// Enough for the ids of half a dozen controllers.
+const PROBLEM_CHARS_MAX: usize = 250;
 
 pub(super) fn volumes(config: &Json) -> Vec<Value> {
     match config.to_map().remove("logical_disks") {
@@ -87,4 +91,40 @@ pub(super) fn steps(node: &NodeRecord, wanted: &[Value]) -> Result<Value, String
     Ok(
         json!([{"interface": "raid", "step": "apply_configuration", "priority": PRIORITY, "args": args}]),
     )
+}
+
+/// Whether `--raid` would create a volume on a controller that the node names.
+#[must_use]
+pub fn names_controller(node: &NodeRecord) -> bool {
+    let is_named = |one: &Value| {
+        one["controller"]
+            .as_str()
+            .is_some_and(|id| id != "software")
+    };
+    node.interfaces.raid == RaidInterface::Redfish
+        && wanted(node).is_some_and(|all| all.iter().any(is_named))
+}
+
+/// Returns the warning about a controller or a disk of `target_raid_config` that the BMC does not
+/// list. Some BMCs list none while the machine is off.
+#[must_use]
+pub fn missing_part(node: &NodeRecord, controllers: &[Controller]) -> Option<String> {
+    let ids = Vec::from_iter(controllers.iter().map(|one| &*one.id)).join(", ");
+    let problem = wanted(node)?.iter().find_map(|volume| {
+        let id = volume["controller"]
+            .as_str()
+            .filter(|id| *id != "software")?;
+        let Some(controller) = controllers.iter().find(|one| *one.id == *id) else {
+            return (!ids.is_empty())
+                .then(|| format!("a controller that the BMC does not list (it has {ids})"));
+        };
+        let disks = volume["physical_disks"].as_array()?.iter();
+        let is_missing = |id: &str| controller.drives.iter().all(|drive| *drive.id != *id);
+        (!controller.drives.is_empty() && disks.filter_map(Value::as_str).any(is_missing))
+            .then(|| format!("a disk that the controller {} does not list", controller.id))
+    })?;
+    Some(format!(
+        "warning: target_raid_config names {}, so the deployment will probably fail after erasing",
+        one_line(&problem, PROBLEM_CHARS_MAX)
+    ))
 }

@@ -12,11 +12,12 @@
 use super::finding::Finding;
 use super::first_boot::host_name_of;
 use super::network::Network;
+use baton_model::ids::NodeId;
 use baton_model::nic;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::cluster::{ClusterReport, HostFacts};
 use baton_model::state::ClusterState;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, SocketAddr};
 
 /// The hosts of the conductors.
@@ -41,14 +42,36 @@ impl ConductorHosts {
     #[must_use]
     pub fn on(&self, state: &ClusterState, node: &NodeRecord) -> Option<&str> {
         let is_own = |mac: &[u8; 6]| {
-            let text = mac.map(|byte| format!("{byte:02x}")).join(":");
-            nic::node_of(state, &text).is_some_and(|owner| owner.id == node.id)
+            nic::node_of(state, &text_of(*mac)).is_some_and(|owner| owner.id == node.id)
         };
         let found = self
             .0
             .iter()
             .find(|(_, facts)| facts.macs.iter().any(is_own));
         found.map(|(name, _)| &**name)
+    }
+
+    /// Returns the nodes on whose machines conductors run, with the names of these. `cards` has the
+    /// MAC addresses that BMCs have listed. An address counts only if one machine has it.
+    #[must_use]
+    pub fn among(
+        &self,
+        state: &ClusterState,
+        cards: &BTreeMap<NodeId, Vec<Box<str>>>,
+    ) -> BTreeMap<NodeId, &str> {
+        let reported = self
+            .0
+            .iter()
+            .flat_map(|(name, facts)| facts.macs.iter().map(move |mac| (text_of(*mac), &**name)));
+        let found = reported.filter_map(|(mac, name)| {
+            let mut listing = cards
+                .iter()
+                .filter(|(_, all)| all.iter().any(|one| **one == mac));
+            let (node, _) = listing.next()?;
+            let is_shared = listing.next().is_some() || nic::node_of(state, &mac).is_some();
+            (!is_shared).then_some((*node, name))
+        });
+        found.collect()
     }
 
     fn with(&self, ip: IpAddr) -> Option<&str> {
@@ -58,6 +81,10 @@ impl ConductorHosts {
             .find(|(_, facts)| facts.addresses.contains(&ip));
         found.map(|(name, _)| &**name)
     }
+}
+
+fn text_of(mac: [u8; 6]) -> String {
+    mac.map(|byte| format!("{byte:02x}")).join(":")
 }
 
 /// Who else has what the selected machines get.

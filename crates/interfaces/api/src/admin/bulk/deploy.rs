@@ -1,6 +1,7 @@
 //! Checks the request for a deployment. No machine is touched before the image is verified.
 
-use super::blocking;
+use super::survey::ask;
+use super::{blocking, is_named, left_out};
 use crate::admin::caller::Caller;
 use crate::admin::error::AdminError;
 use crate::admin::rollouts::create;
@@ -8,16 +9,20 @@ use crate::admin::typed::{JsonBody, JsonReply, JsonResult};
 use baton_admin_types::{BulkQuery, BulkRequest, UserData, UserDataWarnings};
 use baton_fleet::backend::Backend as _;
 use baton_fleet::bulk::{AT_ONCE_MAX, Operation};
-use baton_fleet::kinds::deploy::{self, Deploy};
-use baton_fleet::places::Widening;
+use baton_fleet::kinds::deploy::{self, ConductorHosts, Deploy};
+use baton_fleet::places::{Widening, take_turns};
+use baton_model::boot_report::has_port;
+use baton_model::hardware::PowerDriver;
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
 use baton_model::level::Feature;
+use baton_model::machine::{BmcModel, Call, CallResponse};
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::provision::{ImageCheck, Targets};
 use baton_model::precondition::Confirmation;
 use baton_model::rollout::{Deployment, Selected, Settings};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 const PROVISION: &str = "baremetal:node:set_provision_state";
@@ -50,9 +55,11 @@ pub(super) struct Checked {
     /// A node that has the image.
     sample: Box<NodeRecord>,
     nodes: Vec<Arc<NodeRecord>>,
-    rollout: Option<(Settings, Vec<Selected>)>,
-    /// Only without a rollout.
-    widening: Option<Widening>,
+    select: Box<str>,
+    at_once: usize,
+    rollout: Option<Settings>,
+    /// The limit to which the deployment widens.
+    widened: Option<usize>,
 }
 
 pub(super) enum Prepared {
@@ -99,7 +106,7 @@ impl Checked {
         let at_once = bulk.at_once.clamp(1, AT_ONCE_MAX);
         let widens = query.widen && !wanted.overwrite && !request.canary && !request.dry_run;
         let widened = widens.then(|| site_limit(caller, nodes).max(at_once));
-        let (mut rollout, mut widening) = (None, None);
+        let mut rollout = None;
         if request.detach {
             admin.needs(Feature::Preconditions, "A detached deployment")?;
             create::check_count(nodes.len())?;
@@ -118,15 +125,9 @@ impl Checked {
                 confirmation,
                 ..Settings::default()
             };
-            rollout = (!request.dry_run).then(|| (settings, create::select(admin, nodes)));
+            rollout = (!request.dry_run).then_some(settings);
         } else if request.canary {
             return Err(AdminError::bad("`canary` needs `detach`."));
-        } else if let Some(widened) = widened {
-            widening = Some(Widening::new(
-                at_once,
-                widened,
-                &create::select(admin, nodes),
-            ));
         }
         Ok(Self {
             wanted,
@@ -135,9 +136,86 @@ impl Checked {
             images,
             sample: Box::new(sample),
             nodes: nodes.to_vec(),
+            select: bulk.select.as_str().into(),
+            at_once,
             rollout,
-            widening,
+            widened,
         })
+    }
+
+    fn nodes_with(&self, is_wanted: impl Fn(&NodeRecord) -> bool) -> Vec<Arc<NodeRecord>> {
+        blocking(|| {
+            self.nodes
+                .iter()
+                .filter(|node| is_wanted(node))
+                .cloned()
+                .collect()
+        })
+    }
+
+    /// Returns the models that the BMCs report, if the pace of the deployment depends on them.
+    async fn models(&self, caller: &Caller) -> BTreeMap<NodeId, BmcModel> {
+        let has_waves = self.nodes.len() > self.at_once && !self.wanted.overwrite;
+        let matters = (has_waves || self.wanted.canary) && !self.is_dry_run;
+        let nodes = self.nodes_with(|node| matters && PowerDriver::of(node).has_bmc());
+        let keep = |response| match response {
+            CallResponse::Model(model) => Some(model),
+            _ => None,
+        };
+        ask(&caller.admin, nodes, Call::Identify, keep).await
+    }
+
+    /// Returns the hosts of conductors that are left out, among the nodes without a port. The
+    /// preview has left out the others.
+    async fn conductor_hosts(&self, caller: &Caller, operation: &Operation<NodeId>) -> Vec<NodeId> {
+        let state = caller.admin.ports.state.copy();
+        let nodes = self.nodes_with(|node| {
+            PowerDriver::of(node) == PowerDriver::Redfish && !has_port(&state, node)
+        });
+        let keep = |response| match response {
+            // `ports` has no link to the BMC.
+            CallResponse::Inventory(found) => {
+                Some(found.ports.into_iter().map(|port| port.mac).collect())
+            }
+            _ => None,
+        };
+        let cards = ask(&caller.admin, nodes.clone(), Call::ReadInventory, keep).await;
+        let conductors = ConductorHosts::of(&caller.admin.ports.cluster.report());
+        let (hosts, mut spared) = (conductors.among(&state, &cards), Vec::new());
+        for node in &nodes {
+            match hosts.get(&node.id) {
+                Some(name) if is_named(&self.select, node) => {
+                    let text = format!(
+                        "warning: it is the host of the conductor {name}, which the deployment erases"
+                    );
+                    operation.report(node, &text);
+                }
+                Some(name) => {
+                    operation.report(node, &format!("warning: it {}", left_out(name)));
+                    spared.push(node.id);
+                }
+                None => {}
+            }
+        }
+        spared
+    }
+
+    /// Warns of each RAID target that names a part which its machine lacks.
+    async fn check_controllers(&self, caller: &Caller, operation: &Operation<NodeId>) {
+        let nodes = self.nodes_with(|node| self.wanted.raid && deploy::names_controller(node));
+        let keep = |response| match response {
+            CallResponse::Storage(controllers) => Some(controllers),
+            _ => None,
+        };
+        let found = ask(&caller.admin, nodes.clone(), Call::ReadStorage, keep).await;
+        for node in &nodes {
+            if let Some(warning) = found
+                .get(&node.id)
+                .and_then(|all| deploy::missing_part(node, all))
+            {
+                operation.report(node, &warning);
+            }
+        }
     }
 
     /// Downloads and verifies the image, which can take minutes. Then stores the rollout, if any.
@@ -156,12 +234,33 @@ impl Checked {
             },
         };
         let (began, times) = (caller.now(), Arc::clone(&caller.admin.stage_times));
-        let image = tokio::select! {
+        let survey = async {
+            let (models, hosts, ()) = tokio::join!(
+                self.models(caller),
+                self.conductor_hosts(caller, operation),
+                self.check_controllers(caller, operation)
+            );
+            Ok((models, hosts))
+        };
+        let check = self.images.check((*self.sample).clone(), targets);
+        let checks = Box::pin(async { tokio::try_join!(check, survey) });
+        let (image, (models, hosts)) = tokio::select! {
             biased;
-            image = self.images.check(*self.sample, targets) => image?,
+            checked = checks => checked?,
             // Dropping the check ends its downloads, unless another deployment needs them.
             () = operation.cancelled() => return Err("cancelled".to_owned()),
         };
+        self.nodes.retain(|node| !hosts.contains(&node.id));
+        if self.nodes.is_empty() {
+            return Err(
+                "it is the host of a conductor, and is left out unless you name it".to_owned(),
+            );
+        }
+        let machines = blocking(|| create::select(&caller.admin, &self.nodes, &models));
+        // An operator can rely on the order in which instances are replaced.
+        let model_of = |one: &&Selected| if self.wanted.overwrite { 0 } else { one.model };
+        let ordered = take_turns(machines.iter(), std::iter::empty(), model_of);
+        operation.keep(ordered.into_iter().map(|one| one.node));
         if !self.is_dry_run {
             let check = times.image_checked(began, self.nodes.len());
             let nodes = self.nodes.iter().map(|node| node.id).collect();
@@ -184,8 +283,8 @@ impl Checked {
             facts.is_iso &= state.has(Feature::IsoImages);
             self.wanted.compares_checksum &= state.has(Feature::Reinstallations);
         }
-        let machines = &*caller.admin.ports.machines;
-        self.wanted.unbootable = deploy::twins(&state, machines, &self.nodes).await;
+        let bmcs = &*caller.admin.ports.machines;
+        self.wanted.unbootable = deploy::twins(&state, bmcs, &self.nodes).await;
         self.wanted.unbootable.extend(image.unbootable);
         let wanted = Arc::new(self.wanted);
         blocking(|| {
@@ -197,10 +296,10 @@ impl Checked {
                 }
             }
         });
-        let Some((mut settings, machines)) = self.rollout else {
+        let Some(mut settings) = self.rollout else {
             let mut kind = Deploy::new(wanted, caller.provided(), self.is_dry_run);
-            if let Some(widening) = self.widening {
-                kind.widen(operation, widening);
+            if let Some(widened) = self.widened {
+                kind.widen(operation, Widening::new(self.at_once, widened, &machines));
             }
             return Ok(Prepared::ForClient(kind));
         };

@@ -7,6 +7,7 @@
 pub(super) mod deploy;
 mod erasures;
 pub(super) mod passwords;
+mod survey;
 mod without_majority;
 
 use super::caller::Caller;
@@ -76,6 +77,17 @@ pub(super) fn takes_many_names(path: &str) -> bool {
     word.is_some_and(|word| matches!(parse(word), Ok(Action::Power(_))))
 }
 
+/// Whether a selector has the name or the UUID of a node.
+fn is_named(select: &str, node: &NodeRecord) -> bool {
+    let names = [node.label().to_lowercase(), node.id.to_string()];
+    let mut words = select.split([' ', ',']);
+    words.any(|word| names.contains(&word.to_lowercase()))
+}
+
+fn left_out(conductor: &str) -> String {
+    format!("is the host of the conductor {conductor}, and is left out unless you name it")
+}
+
 /// The nodes that an action affects, sorted by name.
 struct Plan {
     nodes: Vec<Arc<NodeRecord>>,
@@ -112,18 +124,10 @@ impl Plan {
         }
         if action == Action::Deploy {
             let conductors = ConductorHosts::of(&admin.ports.cluster.report());
-            let is_named = |node: &NodeRecord| {
-                let names = [node.label().to_lowercase(), node.id.to_string()];
-                let mut words = select.split([' ', ',']);
-                words.any(|word| names.contains(&word.to_lowercase()))
-            };
             let mut warnings = Vec::from_iter(warning);
             nodes.retain(|node| match conductors.on(records, node) {
-                Some(conductor) if !is_named(node) => {
-                    let name = node.label();
-                    warnings.push(format!(
-                        "{name} is the host of the conductor {conductor}, and is left out unless you name it"
-                    ));
+                Some(conductor) if !is_named(select, node) => {
+                    warnings.push(format!("{} {}", node.label(), left_out(conductor)));
                     false
                 }
                 _ => true,

@@ -15,12 +15,14 @@ use baton_admin_types::{self as wire, RolloutRequest};
 use baton_fleet::bulk::AT_ONCE_MAX;
 use baton_model::ids::NodeId;
 use baton_model::level::Feature;
+use baton_model::machine::BmcModel;
 use baton_model::node::provision::ProvisionState::{Active, Available, Manageable};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::{Kind, runbook};
 use baton_model::rollout::{MACHINES_MAX, Rollout, RolloutCommand, Selected, Settings};
 use serde::Deserialize;
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Maximum size of the body: `MACHINES_MAX` nodes with the longest names.
@@ -43,9 +45,9 @@ struct Inventory {
     system_vendor: Value,
 }
 
-/// Returns a text that is the same for machines of one model. Only an inspection finds the product
-/// name, so the vendor and the resource class count too.
-fn model(admin: &Admin, node: &NodeRecord) -> String {
+/// Returns a text that is the same for machines of one model: by the vendor, the resource class,
+/// the product of an inspection, and what the BMC has `reported`.
+fn model(admin: &Admin, node: &NodeRecord, reported: Option<&BmcModel>) -> String {
     let stored = {
         let state = admin.ports.state.read();
         state.objects().get(Kind::Inventory, node.id.0).cloned()
@@ -54,7 +56,11 @@ fn model(admin: &Admin, node: &NodeRecord) -> String {
     let StoredInventory { inventory } = stored.unwrap_or_default();
     let vendor = node.properties.to_map().remove("vendor");
     let product = inventory.system_vendor.get("product_name");
-    format!("{vendor:?} {product:?} {:?}", node.resource_class)
+    let reported = reported.map(|bmc| (&bmc.vendor, &bmc.model));
+    format!(
+        "{vendor:?} {product:?} {reported:?} {:?}",
+        node.resource_class
+    )
 }
 
 fn find_node(admin: &Admin, ident: &str) -> Result<Arc<NodeRecord>, AdminError> {
@@ -105,7 +111,7 @@ pub(in crate::admin) async fn run(
         nodes.push(node);
         seen.push((state, confirmed.protected));
     }
-    let mut machines = blocking(|| select(&admin, &nodes));
+    let mut machines = blocking(|| select(&admin, &nodes, &BTreeMap::new()));
     for (machine, seen) in machines.iter_mut().zip(seen) {
         (machine.state, machine.protected) = seen;
     }
@@ -138,14 +144,18 @@ pub(in crate::admin) fn check_count(count: usize) -> Result<(), AdminError> {
 }
 
 /// Returns the nodes as they are, each with its rack and its model.
-pub(in crate::admin) fn select(admin: &Admin, nodes: &[Arc<NodeRecord>]) -> Vec<Selected> {
+pub(in crate::admin) fn select(
+    admin: &Admin,
+    nodes: &[Arc<NodeRecord>],
+    reported: &BTreeMap<NodeId, BmcModel>,
+) -> Vec<Selected> {
     let [mut racks, mut models] = <[StringTable; 2]>::default();
     let selected = nodes.iter().map(|node| Selected {
         node: node.id,
         state: node.provision_state,
         protected: node.protected,
         rack: racks.index_of(&node.rack()),
-        model: models.index_of(&model(admin, node)),
+        model: models.index_of(&model(admin, node, reported.get(&node.id))),
     });
     selected.collect()
 }
