@@ -1,6 +1,8 @@
-"""judge.py FUNCTION: prints what the code of ironic-python-agent or cloud-init makes of each input in inputs.json."""
+"""judge.py FUNCTION: prints what the code of ironic-python-agent, cloud-init or netplan makes of inputs.json."""
 
 import contextlib
+import ctypes
+import functools
 import json
 import logging
 import subprocess
@@ -57,6 +59,50 @@ def networks(case: dict[str, Any]) -> list[tuple[str, str]]:
             address = f"{subnet['address']}/{subnet['prefix']}" if "address" in subnet else "DHCP"
             found.append(("the bond" if base["type"] == "bond" else base["mac_address"], address + tag))
     return found
+
+
+@functools.cache
+def libnetplan() -> ctypes.CDLL:
+    library = ctypes.CDLL(str(next(Path(sys.prefix, "netplan").glob("usr/lib/*/libnetplan.so.*"))))
+    for name in ("netplan_parser_new", "netplan_state_new", "netplan_state_iterator_next"):
+        getattr(library, name).restype = ctypes.c_void_p
+    return library
+
+
+def generate(text: str) -> str:
+    """Returns the files of networkd. It makes the calls of `netplan generate`, which would also reload udev."""
+    library, pointer, root = libnetplan(), ctypes.c_void_p, Path(tempfile.mkdtemp(dir=".")).resolve()
+    parser, state, error = pointer(library.netplan_parser_new()), pointer(library.netplan_state_new()), pointer()
+
+    def call(name: str, *arguments: object) -> None:
+        if not getattr(library, name)(*arguments, ctypes.byref(error)):
+            message = ctypes.create_string_buffer(2000)
+            library.netplan_error_message(error, message, ctypes.c_size_t(len(message)))
+            raise ValueError(message.value.decode())
+
+    file = root / "50-cloud-init.yaml"
+    file.touch(0o600)
+    file.write_text(text)
+    call("netplan_parser_load_yaml", parser, bytes(file))
+    call("netplan_state_import_parser_results", state, parser)
+    iterator, is_written = ctypes.create_string_buffer(64), ctypes.c_int()
+    library.netplan_state_iterator_init(state, iterator)
+    while library.netplan_state_iterator_has_next(iterator):
+        link = pointer(library.netplan_state_iterator_next(iterator))
+        call("netplan_netdef_write_networkd", state, link, bytes(root), ctypes.byref(is_written))
+    return "".join(one.read_text() for one in sorted(root.glob("run/systemd/network/*")))
+
+
+def netplan(case: dict[str, Any]) -> dict[str, str]:
+    """Returns what netplan makes of cloud-init's file: `files`, or an `error`."""
+    openstack = import_module("cloudinit.sources.helpers.openstack")
+    config = openstack.convert_net_json(case["network_data"], known_macs=case["names"])
+    state = import_module("cloudinit.net.network_state").parse_net_config_data(config)
+    text = import_module("cloudinit.net.netplan").Renderer({"features": []})._render_content(state)
+    try:
+        return {"files": generate(text)}
+    except ValueError as error:
+        return {"error": str(error)}
 
 
 def user_data(text: str) -> bool:

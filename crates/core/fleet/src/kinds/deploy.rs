@@ -9,6 +9,7 @@ mod finding;
 mod first_boot;
 mod fit;
 mod keep_data;
+mod links;
 mod network;
 mod network_checks;
 mod plan;

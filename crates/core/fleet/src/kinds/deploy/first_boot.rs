@@ -255,7 +255,7 @@ mod tests {
                 "links": [{"id": "card", "type": "phy", "ethernet_mac_address": MAC}],
                 "networks": [{
                     "id": "static", "type": "ipv4", "link": "card", "ip_address": "192.0.2.101",
-                    "netmask": "255.255.254.0", "routes": [route],
+                    "netmask": "255.255.254.0", "routes": [route], "dns_nameservers": ["192.0.2.2"],
                 }],
                 "services": [{"type": "dns", "address": "192.0.2.2"}],
             },

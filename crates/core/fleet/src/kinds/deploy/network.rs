@@ -3,6 +3,7 @@
 //! Sources: cloud-init's `sources/helpers/openstack.py`, nm-settings-keyfile(5) and
 //! systemd.network(5).
 
+use super::links::{self, link};
 use super::port_group;
 use baton_model::machine::is_mac;
 use baton_model::nic::{self, NAMED_MAC, NO_PORT};
@@ -46,7 +47,11 @@ impl Network {
         } else {
             "ipv4_dhcp"
         };
-        Self::read(node, &macs, port, links.map(|links| (links, dhcp)))
+        let mut network = Self::read(node, &macs, port, links.map(|links| (links, dhcp)))?;
+        if let Self::Given(data) | Self::Bond(data, _) = &mut network {
+            links::complete(data, inventory);
+        }
+        Ok(network)
     }
 
     /// `macs` are the ports of the node. A static address goes to `port` unless it names one.
@@ -209,10 +214,6 @@ pub(super) fn network_data(node: &NodeRecord) -> Option<Value> {
     serde_json::from_str(node.kept.get("network_data")?).ok()
 }
 
-pub(super) fn link(data: &Value, is_wanted: impl Fn(&Value) -> bool) -> Option<&Value> {
-    data["links"].as_array()?.iter().find(|one| is_wanted(one))
-}
-
 /// Returns a list of `network_data.json`, which is created if it is missing.
 fn list<'a>(data: &'a mut Value, key: &str) -> &'a mut Vec<Value> {
     if !data[key].is_array() {
@@ -327,6 +328,7 @@ impl Address {
         }));
         let service = |address| json!({"type": "dns", "address": address});
         list(&mut data, "services").extend(self.nameservers.iter().map(service));
+        links::complete(&mut data, &Value::Null);
         data
     }
 

@@ -1,7 +1,8 @@
 //! Finds what would keep an installed system from reaching its network.
 
 use super::finding::Finding;
-use super::network::{Address, Network, link, network_data};
+use super::links::{self, link};
+use super::network::{Address, Network, network_data};
 use super::port_group;
 use baton_model::inspection::subnet::is_in;
 use baton_model::nic::{self, NAMED_MAC, NO_PORT};
@@ -15,6 +16,7 @@ pub(super) fn findings(
     state: &ClusterState,
     node: &NodeRecord,
     network: &Network,
+    inventory: &Value,
     wanted: &Deployment,
 ) -> Vec<Finding> {
     let (extra, ports) = (nic::extra(node), nic::ports(state, node.id));
@@ -75,6 +77,7 @@ pub(super) fn findings(
         .filter_map(|(holds, text)| holds.then_some(text));
     let doubts = doubts.chain(network.address().and_then(doubt_of_address));
     let doubts = doubts.chain(without_address(&data).filter(|_| is_read));
+    let doubts = doubts.chain(links::doubts(&data, inventory).filter(|_| is_read));
     doubts.map(Finding::doubt).collect()
 }
 

@@ -69,7 +69,7 @@ impl Plan {
         let network = needed(Network::of(state, node, &inventory, wanted), &mut findings);
         if let Some(network) = &network {
             findings.extend(super::network_checks::findings(
-                state, node, network, wanted,
+                state, node, network, &inventory, wanted,
             ));
             let drive = first_boot::config_drive(node, network, wanted);
             arguments

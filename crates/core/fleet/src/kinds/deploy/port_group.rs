@@ -35,7 +35,8 @@ pub(super) fn links(state: &ClusterState, node: &NodeRecord, mac: &str) -> Optio
         "ethernet_mac_address": group["address"].as_str().unwrap_or(mac),
     });
     for (key, value) in group["properties"].as_object().into_iter().flatten() {
-        let option = key.strip_prefix("bond_").unwrap_or(key);
+        let key = key.replace('-', "_");
+        let option = key.strip_prefix("bond_").unwrap_or(&key);
         if option != "links" {
             bond[format!("bond_{option}")] = value.clone();
         }

@@ -1,5 +1,5 @@
-//! The real programs judge the plan: ironic-python-agent chooses the disk, and cloud-init reads the
-//! config drive. `tests/judge.py` runs their code.
+//! The real programs judge the plan: ironic-python-agent chooses the disk, cloud-init reads the
+//! config drive, and netplan reads cloud-init's file. `tests/judge.py` runs their code.
 
 mod disks;
 mod networks;

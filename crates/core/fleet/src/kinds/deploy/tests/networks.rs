@@ -152,3 +152,119 @@ fn an_address_that_passes_over_a_vlan_without_its_ip_version_gets_a_warning() {
         );
     }
 }
+
+/// Returns the fields of a port group, the lines that networkd must get for it, and whether its
+/// meaning is clear.
+fn port_group() -> impl Strategy<Value = (Value, [&'static str; 2], bool)> {
+    let modes = select(vec![
+        (json!("802.3ad"), "Mode=802.3ad"),
+        (json!("4"), "Mode=802.3ad"),
+        (json!("LACP"), "Mode=802.3ad"),
+        (json!("1"), "Mode=active-backup"),
+        (json!("Balance-ALB"), "Mode=balance-alb"),
+        (Value::Null, "Mode=active-backup"),
+        (json!("failover"), ""),
+    ]);
+    let properties = select(vec![
+        (json!({}), "MIIMonitorSec=100ms"),
+        (json!({"miimon": "50"}), "MIIMonitorSec=50ms"),
+        (json!({"bond-miimon": 50}), "MIIMonitorSec=50ms"),
+        (json!({"lacp_rate": 1}), "LACPTransmitRate=fast"),
+        (json!({"bond_lacp_rate": "slow"}), "LACPTransmitRate=slow"),
+        (
+            json!({"xmit_hash_policy": "1"}),
+            "TransmitHashPolicy=layer3+4",
+        ),
+        (
+            json!({"xmit-hash-policy": "layer2+3"}),
+            "TransmitHashPolicy=layer2+3",
+        ),
+        (
+            json!({"ad_select": 1, "updelay": 200}),
+            "AdSelect=bandwidth",
+        ),
+        (json!({"arp_ip_target": "192.0.2.1"}), ""),
+        (json!({"primary": "eth0"}), ""),
+    ]);
+    (modes, properties).prop_map(|((mode, of_mode), (properties, of_properties))| {
+        let lines = [of_mode, of_properties];
+        (
+            json!({"mode": mode, "properties": properties}),
+            lines,
+            !lines.contains(&""),
+        )
+    })
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn netplan_takes_the_network_of_a_plan_unless_that_has_a_warning() {
+    let names = select(vec![
+        ["eno1", "eno2", "eno3"],
+        ["ens1f0np0", "ens1f1np1", "ens2f0np0"],
+        ["enp130s0f0np0", "enp130s0f1np1", "enx00005e005303"],
+    ]);
+    let inputs = (
+        option::of(static_address()),
+        option::of(network_data()),
+        port_group(),
+        names,
+        any::<bool>(),
+    );
+    let mut plans = Vec::new();
+    for (mut address, data, (group, lines, is_clear), names, is_inspected) in
+        cases(inputs).into_iter().step_by(3)
+    {
+        if let Some(address) = &mut address {
+            address["nameservers"] = json!(["192.0.2.53"]);
+        }
+        let (mut node, id) = (node(), Uuid::from_u128(9));
+        node.kept
+            .update(Kept::field("extra", &json!({"static_address": address})));
+        node.kept.update(Kept::field("network_data", &json!(data)));
+        let mut objects = vec![object(Kind::Portgroup, id, &group)];
+        for (number, mac) in (1..).zip(MACS) {
+            let body = json!({"address": mac, "portgroup_uuid": (number < 3).then_some(id)});
+            objects.push(object(Kind::Port, Uuid::from_u128(number), &body));
+        }
+        let cards = MACS.iter().zip(names);
+        let interfaces: Value = cards
+            .clone()
+            .map(|(mac, name)| json!({"name": name, "mac_address": mac}))
+            .collect();
+        let inventory = json!({"inventory": {"interfaces": interfaces}});
+        objects.extend(is_inspected.then(|| object(Kind::Inventory, NODE.0, &inventory)));
+        let plan = plan(&node, objects, &Deployment::default()).1;
+        let warns = |words| plan.findings.iter().any(|one| one.cause.contains(words));
+        let data = plan.arguments["configdrive"]["network_data"].clone();
+        if data.is_null() || warns("the system no address") {
+            continue;
+        }
+        let has_group = super::super::links::link(&data, |one| one["id"] == "bond").is_some();
+        assert_eq!(warns("netplan"), has_group && !is_clear, "{data}");
+        assert!(!(is_inspected && warns("15 characters")), "{data}");
+        let mut lines = Vec::from_iter(lines.into_iter().filter(|_| has_group));
+        let mut networks = data["networks"].as_array().unwrap().iter();
+        if let Some(network) = networks.find(|one| one["id"] == "static") {
+            assert_eq!(network["dns_nameservers"], json!(["192.0.2.53"]));
+            lines.push("DNS=192.0.2.53");
+        }
+        let names: Value = cards.map(|(mac, name)| (*mac, name)).collect();
+        let case = json!({"names": names, "network_data": data});
+        plans.push((case, lines, warns("netplan"), warns("15 characters")));
+    }
+    let results = judge("netplan", plans.iter().map(|(case, ..)| case.clone()));
+    for ((case, lines, may_fail, may_be_long), result) in plans.iter().zip(results) {
+        assert_eq!(result["error"].is_string(), *may_fail, "{result}: {case}");
+        let files = Vec::from_iter(result["files"].as_str().unwrap_or_default().lines());
+        let mut names = files.iter().filter_map(|line| line.strip_prefix("Name="));
+        assert!(
+            *may_be_long || names.all(|name| name.len() <= 15),
+            "{result}: {case}"
+        );
+        assert!(
+            *may_fail || lines.iter().all(|line| files.contains(line)),
+            "{lines:?}, {result}: {case}"
+        );
+    }
+}
