@@ -157,13 +157,18 @@ fn check(text: &str, form: Option<Form>, name: &str, depth: usize, found: &mut V
                 Some(Form::Config) if !rest.contains("{{") && !rest.contains("{%") => {
                     check(&format!("\n{rest}"), Some(Form::Config), name, depth, found)
                 }
+                // What does not parse without its variables may still be a valid template.
+                Some(Form::Config) => {
+                    let config = yaml(&without_jinja(rest)).unwrap_or_default();
+                    found.extend(doubts(&config, true).map(|doubt| doubt.replace("NAME", name)));
+                }
                 _ => {}
             }
         }
         Some(Form::Config) => match yaml(text) {
             Ok(Value::Null) => {}
             Ok(config @ Value::Object(_)) => {
-                found.extend(doubts(&config).map(|doubt| doubt.replace("NAME", name)));
+                found.extend(doubts(&config, false).map(|doubt| doubt.replace("NAME", name)));
                 found.extend(misspelled(&config).map(|key| {
                     format!("cloud-init ignores a key in {name} that is nearly `{key}`; check its spelling")
                 }));
@@ -192,6 +197,20 @@ fn check(text: &str, form: Option<Form>, name: &str, depth: usize, found: &mut V
         },
         Some(Form::Script | Form::Archive | Form::Other) => {}
     }
+}
+
+/// Returns a template with all its branches, and with a word for each expression. The word is
+/// `default`, because an expression can give the name of that user.
+fn without_jinja(template: &str) -> String {
+    let mut text = template.to_owned();
+    for (open, close, word) in [("{#", "#}", ""), ("{%", "%}", ""), ("{{", "}}", "default")] {
+        let mut parts = text.split(open);
+        let first = parts.next().unwrap_or_default().to_owned();
+        text = parts.fold(first, |text, part| {
+            text + word + part.split_once(close).map_or(part, |(_, rest)| rest)
+        });
+    }
+    text
 }
 
 fn yaml(text: &str) -> Result<Value, String> {
@@ -231,7 +250,7 @@ fn misspelled(config: &Value) -> impl Iterator<Item = &'static str> {
 }
 
 /// Returns what a valid configuration probably does not mean to do. `NAME` stands for its name.
-fn doubts(config: &Value) -> impl Iterator<Item = &'static str> {
+fn doubts(config: &Value, is_template: bool) -> impl Iterator<Item = &'static str> {
     let names_default = |one: &Value| {
         let names = one.as_str().or(one["name"].as_str()).unwrap_or_default();
         names.split(',').any(|name| name.trim() == "default") || one.get("default").is_some()
@@ -250,13 +269,17 @@ fn doubts(config: &Value) -> impl Iterator<Item = &'static str> {
         (
             ssh_keys
                 .filter_map(Value::as_str)
-                .any(|key| !is_complete(key)),
+                .any(|key| !is_template && !is_complete(key)),
             "an entry of `ssh_authorized_keys` in NAME is not a complete public key",
         ),
         (
             // With `user`, cloud-init adds the default user to the list.
             config["user"].is_null() && config.get("users").is_some_and(|all| !has_default(all)),
             "`users` in NAME lacks `default`, so no user gets the SSH keys; add `- default` to that list",
+        ),
+        (
+            config.get("autoinstall").is_some(),
+            "`autoinstall` in NAME is for Ubuntu's installer, and cloud-init ignores all below it; move the keys of its `user-data` to the top",
         ),
         (
             config.get("network").is_some(),
@@ -301,6 +324,14 @@ mod tests {
                 "#cloud-config\nvendor_data: {enabled: false}",
                 "does not report",
             ),
+            (
+                "#cloud-config\nautoinstall: {identity: s3cret}",
+                "Ubuntu's installer",
+            ),
+            (
+                "## template: jinja\n#cloud-config\n{% if a %}\nusers: [s3cret]\n{% endif %}\na: {{ b }}",
+                "lacks `default`",
+            ),
             ("\n#!/bin/sh\necho s3cret", "cannot run"),
             ("#cloud-config\nruncmds: [s3cret]", "nearly `runcmd`"),
             (
@@ -336,6 +367,20 @@ mod tests {
         ] {
             let found = warnings(&format!("#cloud-config\n{text}"));
             assert_eq!(!found.is_empty(), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn what_a_template_computes_gets_no_warning() {
+        for text in [
+            "users: {{ ds.meta_data.users }}",
+            "users: [ops, '{{ name }}']",
+            "ssh_authorized_keys: ['{{ key }}']",
+            "{{ more | indent(2) }}\nusers: [default]",
+            "{% if a %}\nusers: [default]\n{% else %}\nusers: [default, ops]\n{% endif %}",
+        ] {
+            let text = format!("## template: jinja\n#cloud-config\n{text}");
+            assert_eq!(warnings(&text), [""; 0], "{text}");
         }
     }
 

@@ -86,6 +86,13 @@ impl RootDisk {
             _ if may_miss_root_volume(node) => Some(Finding::doubt(
                 "the image may go to another disk than the root volume of its software RAID; `--raid` writes that volume if it is the only one or if the deployment cleans the disks, and `--keep-data` if it has the present system",
             )),
+            (_, Choice::Unknown)
+                if hints_of(node).is_some_and(|all| all.contains_key("wwn_with_extension")) =>
+            {
+                Some(Finding::doubt(
+                    "if the root disk is a LUN with several paths, the root device hint `wwn_with_extension` matches nothing, and the deployment fails after erasing; for such a LUN, use the hint `wwn` with all digits",
+                ))
+            }
             _ => None,
         };
         let text = format!("{rule}: {result}");

@@ -373,3 +373,29 @@ fn keeping_data_is_refused_only_if_several_disks_can_have_an_unrecorded_system()
         assert_eq!(found, (refuses, warns), "{serials} {hints}");
     }
 }
+
+#[test]
+fn the_hint_of_a_link_gets_a_warning_until_an_inspection_shows_its_disk() {
+    const WWN: &str = "0x600a098038303053453f463045727a41";
+    let disk =
+        json!({"name": "/dev/sda", "size": 1_u64 << 40, "wwn": WWN, "wwn_with_extension": WWN});
+    for (key, disks, warns) in [
+        ("wwn_with_extension", json!([]), true),
+        ("wwn_with_extension", json!([disk]), false),
+        ("wwn", json!([]), false),
+    ] {
+        let mut node = node();
+        node.properties = to_json(&json!({"root_device": {key: WWN}}));
+        let inventory = object(
+            Kind::Inventory,
+            NODE.0,
+            &json!({"inventory": {"disks": disks}}),
+        );
+        let plan = plan(&node, vec![inventory], &Deployment::default()).1;
+        let found = plan
+            .findings
+            .iter()
+            .any(|one| one.cause.contains("several paths"));
+        assert_eq!((found, plan.refusal()), (warns, None), "{key} {disks}");
+    }
+}
