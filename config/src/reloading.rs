@@ -1,5 +1,5 @@
-//! Loads certificates again when their files are renewed, for all listeners and for the
-//! connections between conductors.
+//! Loads certificates again when their files are renewed, for all listeners, for clients, and for
+//! the connections between conductors.
 
 use crate::tls::CertificateError;
 use std::fmt;
@@ -82,6 +82,26 @@ impl<T: Clone + Send + 'static> Reloading<T> {
             .spawn(watch);
         started.map_err(|error| CertificateError::unusable(&files[0], error))?;
         Ok(Self { files, value })
+    }
+
+    /// Like [`Self::new`], and logs the result of each reload with the name of the first file.
+    ///
+    /// # Errors
+    /// Those of [`Self::new`].
+    pub fn logged(
+        files: Vec<PathBuf>,
+        load: impl Fn() -> Result<T, CertificateError> + Send + 'static,
+    ) -> Result<Self, CertificateError> {
+        let file = files[0].display().to_string();
+        let report = move |reload: Result<(), CertificateError>| match reload {
+            Ok(()) => tracing::info!(%file, "loaded a renewed certificate"),
+            Err(error) => tracing::warn!(
+                %file,
+                error = &error as &dyn std::error::Error,
+                "could not load the renewed certificate; still using the old one"
+            ),
+        };
+        Self::new(files, load, report)
     }
 
     /// Returns the value for a new connection. If the files have changed but are unusable, for

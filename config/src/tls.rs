@@ -5,9 +5,15 @@
 //! rustls has only one crypto provider in this build, `ring` (`deny.toml` enforces that), so
 //! callers need not select one.
 
+mod renewal;
+
+pub use renewal::client_certificate;
+
 use crate::text_file;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{WantsClientCert, WebPkiServerVerifier, verify_server_name};
+use rustls::client::{
+    VerifierBuilderError, WantsClientCert, WebPkiServerVerifier, verify_server_name,
+};
 use rustls::crypto::{self, WebPkiSupportedAlgorithms, ring};
 use rustls::pki_types::pem::{self, PemObject as _};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
@@ -125,7 +131,7 @@ pub fn system_authorities() -> RootCertStore {
 type Trust = ConfigBuilder<ClientConfig, WantsClientCert>;
 
 /// Starts a client configuration that trusts the CAs in `cafile`, or else those of the system. With
-/// `insecure` it accepts any certificate.
+/// `insecure` it accepts any certificate. The file is read again when it has changed.
 ///
 /// # Errors
 /// [`CertificateError`] if the file cannot be used.
@@ -134,27 +140,50 @@ pub fn client(cafile: Option<&Path>, insecure: bool) -> Result<Trust, Certificat
         let builder = ClientConfig::builder().dangerous();
         return Ok(builder.with_custom_certificate_verifier(Arc::new(AnyCertificate)));
     }
-    Ok(trusting(match cafile {
-        Some(file) => authorities(file)?,
-        None => system_authorities(),
-    }))
+    let mut bundles = SYSTEM_BUNDLES.iter().map(Path::new);
+    let file = match cafile {
+        Some(file) => Some(renewal::ca_file(file)?),
+        None => bundles.find_map(|bundle| renewal::ca_file(bundle).ok()),
+    };
+    Ok(match file {
+        Some(file) => verified_by(Verifier::File(file)),
+        None => trusting(RootCertStore::empty()),
+    })
 }
 
 /// Starts a client configuration that trusts these CAs, also as servers.
 #[must_use]
 pub fn trusting(roots: RootCertStore) -> Trust {
-    let roots = Arc::new(roots);
-    match WebPkiServerVerifier::builder(Arc::clone(&roots)).build() {
-        Ok(chain) => ClientConfig::builder()
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(Trusted { chain, roots })),
+    match Trusted::new(roots) {
+        Ok(trusted) => verified_by(Verifier::Fixed(Arc::new(trusted))),
         // There is no CA.
-        Err(_) => ClientConfig::builder().with_root_certificates(roots),
+        Err(_) => ClientConfig::builder().with_root_certificates(RootCertStore::empty()),
     }
+}
+
+fn verified_by(verifier: Verifier) -> Trust {
+    let builder = ClientConfig::builder().dangerous();
+    builder.with_custom_certificate_verifier(Arc::new(verifier))
 }
 
 /// The usual verifier, which also accepts a trusted CA itself as a server, as curl does.
 /// `openssl req -x509` marks each self-signed certificate as a CA.
+#[derive(Debug)]
+enum Verifier {
+    Fixed(Arc<Trusted>),
+    File(Arc<renewal::CaFile>),
+}
+
+impl Verifier {
+    fn current(&self) -> Arc<Trusted> {
+        match self {
+            Self::Fixed(trusted) => Arc::clone(trusted),
+            Self::File(file) => file.current(),
+        }
+    }
+}
+
+/// The CAs of a [`Verifier`].
 #[derive(Debug)]
 struct Trusted {
     chain: Arc<WebPkiServerVerifier>,
@@ -162,6 +191,12 @@ struct Trusted {
 }
 
 impl Trusted {
+    fn new(roots: RootCertStore) -> Result<Self, VerifierBuilderError> {
+        let roots = Arc::new(roots);
+        let chain = WebPkiServerVerifier::builder(Arc::clone(&roots)).build()?;
+        Ok(Self { chain, roots })
+    }
+
     /// Whether a certificate has the name and the key of a CA that could sign for any server.
     fn is_authority(&self, certificate: &CertificateDer<'_>) -> bool {
         let mut own = RootCertStore::empty();
@@ -171,7 +206,7 @@ impl Trusted {
     }
 }
 
-impl ServerCertVerifier for Trusted {
+impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -180,13 +215,14 @@ impl ServerCertVerifier for Trusted {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        match self
+        let trusted = self.current();
+        match trusted
             .chain
             .verify_server_cert(end_entity, intermediates, name, ocsp, now)
         {
             // The dates are checked first, and have errors of their own.
             Err(rustls::Error::InvalidCertificate(rustls::CertificateError::Other(_)))
-                if self.is_authority(end_entity) =>
+                if trusted.is_authority(end_entity) =>
             {
                 verify_server_name(&end_entity.try_into()?, name)
                     .map(|()| ServerCertVerified::assertion())
@@ -201,7 +237,8 @@ impl ServerCertVerifier for Trusted {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.chain
+        self.current()
+            .chain
             .verify_tls12_signature(message, certificate, signature)
     }
 
@@ -211,12 +248,13 @@ impl ServerCertVerifier for Trusted {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.chain
+        self.current()
+            .chain
             .verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.chain.supported_verify_schemes()
+        self.current().chain.supported_verify_schemes()
     }
 }
 

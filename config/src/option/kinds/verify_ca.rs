@@ -35,9 +35,10 @@ impl VerifyCa {
     /// # Errors
     /// [`CertificateError`] if the file cannot be used.
     pub fn client(&self) -> Result<rustls::ClientConfig, CertificateError> {
-        let trust = match self.authorities()? {
-            Some(roots) => tls::trusting(roots),
-            None => tls::client(None, true)?,
+        let trust = match self {
+            Self::System => tls::client(None, false)?,
+            Self::File(path) => tls::client(Some(path), false)?,
+            Self::Off => tls::client(None, true)?,
         };
         Ok(trust.with_no_client_auth())
     }

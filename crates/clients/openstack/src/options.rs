@@ -3,7 +3,7 @@
 
 use crate::auth::Method;
 use baton_config::sections::{Login, NovaSection};
-use baton_config::tls::{self, CertificateError, certificates, private_key};
+use baton_config::tls::{self, CertificateError, private_key};
 use baton_model::secret::Secret;
 use rustls::ClientConfig;
 use std::path::PathBuf;
@@ -137,11 +137,9 @@ impl ComputeOptions {
         let Some((certificate, key)) = &self.client_certificate else {
             return Ok(builder.with_no_client_auth());
         };
-        let chain = certificates(certificate).map_err(wrong("certfile"))?;
-        let secret = private_key(key).map_err(wrong("keyfile"))?;
-        builder
-            .with_client_auth_cert(chain, secret)
-            .map_err(|error| wrong("certfile")(CertificateError::unusable(certificate, error)))
+        private_key(key).map_err(wrong("keyfile"))?;
+        let own = tls::client_certificate(certificate, key).map_err(wrong("certfile"))?;
+        Ok(builder.with_client_cert_resolver(own))
     }
 }
 

@@ -200,8 +200,6 @@ fn tls_of(options: &RabbitSection) -> Result<ClientConfig, CertificateError> {
     let Some(certificate) = &options.ssl_cert_file else {
         return Ok(trust.with_no_client_auth());
     };
-    let key = tls::private_key(options.ssl_key_file.as_ref().unwrap_or(certificate))?;
-    trust
-        .with_client_auth_cert(tls::certificates(certificate)?, key)
-        .map_err(|error| CertificateError::unusable(certificate, error))
+    let key = options.ssl_key_file.as_ref().unwrap_or(certificate);
+    Ok(trust.with_client_cert_resolver(tls::client_certificate(certificate, key)?))
 }

@@ -154,7 +154,16 @@ impl TlsConfigs {
         let trust = match self.trust(verify).await {
             Ok(trust) => trust,
             Err(reason) => {
-                self.lock().remove(&mode);
+                let is_broken = self.has_ca_file(verify).await;
+                let mut all = self.lock();
+                if let Some(cached) = all.get(&mode).filter(|_| is_broken) {
+                    tracing::warn!(
+                        error = reason,
+                        "could not load the renewed CA file; still using the old one"
+                    );
+                    return Ok(Arc::clone(&cached.config));
+                }
+                all.remove(&mode);
                 return Err(reason);
             }
         };
@@ -210,6 +219,18 @@ impl TlsConfigs {
 
     fn lock(&self) -> std::sync::MutexGuard<'_, HashMap<Mode, CachedConfig>> {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether the CAs come from a file that exists. Removing the file ends the trust in them.
+    async fn has_ca_file(&self, verify: &VerifyCa) -> bool {
+        let ((VerifyCa::Path(path), _) | (VerifyCa::Roots, Some(path))) =
+            (verify, &self.default_ca)
+        else {
+            return false;
+        };
+        tokio::fs::metadata(&**path)
+            .await
+            .is_ok_and(|found| found.is_file())
     }
 
     async fn trust(&self, verify: &VerifyCa) -> Result<Trust, String> {

@@ -12,12 +12,15 @@
 
 use super::fat::{self, Entry};
 use super::{BootError, BootFile};
+use baton_config::reloading::Reloading;
+use baton_config::tls::{self, CertificateError};
 use baton_config::{BootFiles, Config};
 use baton_model::node::architecture::ARM64;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 
 /// Maximum size of a boot loader file. GRUB with all its modules has 4 MiB.
 const LOADER_BYTES_MAX: u64 = 64 << 20;
@@ -90,7 +93,7 @@ pub struct Loaders {
     /// `[DEFAULT]grub_config_path`
     pub(super) grub_config_path: Box<str>,
     /// The content of `[agent]api_ca_file`.
-    pub(super) agent_ca: Option<Bytes>,
+    pub(super) agent_ca: Option<Arc<Reloading<Bytes>>>,
 }
 
 /// An image of an EFI system partition.
@@ -149,7 +152,7 @@ impl Loaders {
             return Err("[DEFAULT]grub_config_path must be a path like EFI/BOOT/grub.cfg".into());
         }
         let agent_ca = config.agent.api_ca_file.as_deref();
-        let agent_ca = agent_ca.map(|path| read("[agent]api_ca_file", path));
+        let agent_ca = agent_ca.map(watch_agent_ca);
         Ok(Self {
             isolinux,
             files: BootFiles::of(config),
@@ -213,6 +216,23 @@ fn esp(first: &'static str, grub: &str, shim: Option<&str>) -> Option<Esp> {
     };
     let root = [Entry::Folder("EFI", vec![Entry::Folder("BOOT", files)])];
     fat::write(&root).map(|bytes| Esp::Read(bytes.into()))
+}
+
+/// A renewed file counts only if it has a CA. The first one has only to be readable, because the
+/// agent knows more forms than rustls.
+fn watch_agent_ca(path: &Path) -> Result<Arc<Reloading<Bytes>>, String> {
+    const OPTION: &str = "[agent]api_ca_file";
+    read(OPTION, path)?;
+    let (own, has_started) = (path.to_owned(), OnceLock::new());
+    let load = move || {
+        if has_started.set(()).is_err() {
+            tls::authorities(&own)?;
+        }
+        read(OPTION, &own).map_err(|error| CertificateError::unusable(&own, error))
+    };
+    let file = Reloading::logged(vec![path.to_owned()], load);
+    file.map(Arc::new)
+        .map_err(|error| format!("{OPTION}: {error}"))
 }
 
 fn read(option: &str, path: &Path) -> Result<Bytes, String> {

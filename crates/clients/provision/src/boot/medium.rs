@@ -89,7 +89,7 @@ pub(super) fn build(
     }
     if let (Some(authorities), Some(_)) = (&loaders.agent_ca, &parameters.api_url) {
         let config = format!("[DEFAULT]\ncafile = /{AGENT_CA}\n");
-        add(AGENT_CA, authorities.clone().into());
+        add(AGENT_CA, authorities.current().into());
         add(AGENT_TLS_CONFIG, config.into_bytes().into());
     }
     add("vmlinuz", Content::Stored(kernel));

@@ -17,6 +17,7 @@ mod kinds;
 mod proxy;
 mod real_agent;
 mod registry;
+mod renewal;
 mod retries;
 mod rig;
 mod served;

@@ -31,16 +31,7 @@ impl Certificate {
         minimum: TlsMinimum,
     ) -> Result<Self, CertificateError> {
         let files = vec![chain.clone(), key.clone()];
-        let file = chain.display().to_string();
-        let report = move |reload: Result<(), CertificateError>| match reload {
-            Ok(()) => tracing::info!(%file, "loaded a renewed certificate"),
-            Err(error) => tracing::warn!(
-                %file,
-                error = &error as &dyn std::error::Error,
-                "could not load the renewed certificate; still using the old one"
-            ),
-        };
-        let config = Reloading::new(files, move || read(&chain, &key, minimum), report)?;
+        let config = Reloading::logged(files, move || read(&chain, &key, minimum))?;
         Ok(Self { config })
     }
 

@@ -230,6 +230,9 @@ async fn a_ca_that_was_removed_is_trusted_no_more() {
         full,
         "the same CA keeps its tickets"
     );
+    std::fs::write(&file, "half a file").expect("written");
+    later().await;
+    assert_eq!(read().await, Ok(PowerReading::On), "the old file counts");
     std::fs::copy(stranger.ca_file(), &file).expect("replaced");
     later().await;
     let error = read().await.expect_err("not trusted any more");
