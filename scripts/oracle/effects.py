@@ -41,6 +41,8 @@ class Case:
     has_bond: bool = False
     # Whether it is only deployed and undeployed, to save time.
     is_short: bool = False
+    # The network of its ramdisk.
+    provisioning_network: str = "deploy"
 
 
 IPXE, MEDIA = "ipxe", "redfish-virtual-media"
@@ -52,7 +54,10 @@ CASES = (
     Case("flat", "flat", IPXE, "deploy"),
     Case("flat-media", "flat", MEDIA, "deploy"),
     Case("lenovo", "neutron", IPXE, "home", is_short=True),
+    Case("no-dhcp", "neutron", MEDIA, "home", is_short=True, provisioning_network="static"),
 )
+# Keys of `driver_info` that both read. Horizon's dialog removes a key that is no property of the driver.
+DRIVER_KEYS = ("deploy_kernel", "deploy_ramdisk", "image_download_source", "kernel_append_params", "redfish_address")
 # The VLAN of each network, and how its subnet differs from the usual one.
 NETWORKS: dict[str, tuple[int | None, Notes]] = {
     "deploy": (None, {}),
@@ -310,15 +315,18 @@ class Site:
                 farm.stop()
         if failures := [end for end in ends if isinstance(end, Exception)]:
             raise RuntimeError(f"a machine has failed: {[*guests.errors, *failures]}") from failures[0]
-        return self.normalize(dict(zip((case.name for case in CASES), ends, strict=True)))
+        listed = self.api.must("GET", "/v1/drivers/redfish/properties")
+        driver = {"driver": {"properties": {key: key in listed for key in DRIVER_KEYS}}}
+        return self.normalize(dict(zip((case.name for case in CASES), ends, strict=True))) | driver
 
     def prepare(self, farm: Farm) -> None:
         eventually("a conductor", lambda: (self.api.request("GET", "/v1/drivers")[1] or {}).get("drivers"))
         for number, case in enumerate(CASES):
             bmc = farm.control.must("GET", f"/v1/machines/{number}")["redfish"]
-            self.enroll(
-                number, case, {"redfish_address": bmc, "redfish_username": "admin", "redfish_password": "password"}
-            )
+            info = {"redfish_address": bmc, "redfish_username": "admin", "redfish_password": "password"}
+            if case.provisioning_network != "deploy":
+                info["provisioning_network"] = case.provisioning_network
+            self.enroll(number, case, info)
         if "network-agent" not in self.stack.running:
             self.stack.start_network_agent()
         eventually("Neutron to know the nodes", lambda: len(self.stack.connected_nodes()) == len(CASES))

@@ -62,6 +62,12 @@ const SECTIONS: &[Section] = &[
         further: &[],
     },
     Section {
+        title: "Image",
+        scope: "For the deploy interfaces that write a disk image or a container.",
+        interface: Some((Slot::Deploy, "direct")),
+        further: &[],
+    },
+    Section {
         title: "Rescue",
         scope: "For the rescue interface `agent`.",
         interface: Some((Slot::Rescue, "agent")),
@@ -120,16 +126,6 @@ const SECTIONS: &[Section] = &[
                 "Whether a child node has its own power supply, so that its power state does not \
                  depend on its parent. Optional, defaults to false.",
             ),
-            (
-                "image_download_source",
-                "From where the machine downloads its image: `local`, `http` or `swift`, unless \
-                 `instance_info` has this key. Optional, defaults to [agent]image_download_source.",
-            ),
-            (
-                "image_pull_secret",
-                "Credentials for the registry of an `oci://` image, unless `instance_info` has \
-                 this key. Optional, defaults to the entry in [oci]authentication_config.",
-            ),
         ],
     },
     Section {
@@ -145,6 +141,11 @@ const DEFAULTS: &[(&str, &str)] = &[
     ("deploy_kernel", "[conductor]deploy_kernel"),
     ("deploy_ramdisk", "[conductor]deploy_ramdisk"),
     ("force_persistent_boot_device", "Default"),
+    ("image_download_source", "[agent]image_download_source"),
+    (
+        "image_pull_secret",
+        "the entry in [oci]authentication_config",
+    ),
     ("kernel_append_params", "[pxe]kernel_append_params"),
     ("redfish_auth_type", "[redfish]auth_type"),
     (

@@ -13,6 +13,10 @@ use baton_model::port::BoxFuture;
 use baton_model::port::volume::{Attachments, Exports, Volumes};
 use baton_model::secret::Secret;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// Microversion 3.44 introduced `os-complete`.
 const CINDER: Dialect = Dialect {
@@ -27,14 +31,21 @@ const CINDER: Dialect = Dialect {
     roles: "the role `admin`",
 };
 
+/// How long an attachment may stay `reserved` after its request: three times the 60 s for which
+/// Cinder's API waits for its volume service by default.
+const STORAGE_WAIT: Duration = Duration::from_secs(180);
+
 /// A client of Cinder that implements `Volumes`.
-pub struct CinderClient(Rest);
+pub struct CinderClient(Rest, Mutex<Requested>);
+
+/// When the attachments without a response were requested, by node and volume.
+type Requested = BTreeMap<(NodeId, Box<str>), Instant>;
 
 impl CinderClient {
     /// Creates a client without opening a connection.
     #[must_use]
     pub fn new(login: ServiceLogin) -> Self {
-        Self(Rest::new(CINDER, login))
+        Self(Rest::new(CINDER, login), Mutex::default())
     }
 
     /// The attachments that baton has made for a machine.
@@ -83,14 +94,35 @@ impl CinderClient {
         let body = json!({"attachment": {
             "volume_uuid": id, "instance_uuid": request.node.to_string(), "connector": request.connector.to_map(),
         }});
-        let made = self
-            .0
-            .call("POST", "attachments", body, "attachment")
-            .await?;
-        let path = format!("attachments/{}/action", text(&made["id"]));
+        self.note_request(request.node, id, true);
+        let made = self.0.call("POST", "attachments", body, "attachment").await;
+        let is_open = made.as_ref().is_err_and(|error| !error.is_final);
+        self.note_request(request.node, id, is_open);
+        let made = made?;
+        self.complete(&made).await
+    }
+
+    async fn complete(&self, attachment: &Value) -> Result<(), ProvisionError> {
+        let path = format!("attachments/{}/action", text(&attachment["id"]));
         self.0
             .call_if_exists("POST", &path, json!({"os-complete": null}))
             .await
+    }
+
+    /// Whether Cinder may still be working on the request that has created an attachment.
+    fn is_in_progress(&self, node: NodeId, volume: &str) -> bool {
+        let mut requested = self.1.lock().unwrap_or_else(PoisonError::into_inner);
+        requested.retain(|_, at| at.elapsed() < STORAGE_WAIT);
+        requested.contains_key(&(node, volume.into()))
+    }
+
+    fn note_request(&self, node: NodeId, volume: &str, is_open: bool) {
+        let mut requested = self.1.lock().unwrap_or_else(PoisonError::into_inner);
+        requested
+            .retain(|key, at| (key.0, &*key.1) != (node, volume) && at.elapsed() < STORAGE_WAIT);
+        if is_open {
+            requested.insert((node, volume.into()), Instant::now());
+        }
     }
 }
 
@@ -100,13 +132,24 @@ impl Volumes for CinderClient {
             let mut missing = request.volumes.clone();
             for one in self.attachments(request.node).await? {
                 let wanted = missing.iter().position(|(id, _)| one["volume_id"] == **id);
-                // An attachment that a previous conductor left incomplete is deleted and created
-                // again.
-                if let Some(at) = wanted.filter(|_| one["status"] == "attached") {
-                    missing.remove(at);
-                } else {
-                    let path = format!("attachments/{}", text(&one["id"]));
-                    self.0.call_if_exists("DELETE", &path, Value::Null).await?;
+                match (wanted, text(&one["status"])) {
+                    (Some(at), "attached") => drop(missing.remove(at)),
+                    // The storage has exported the volume, but the response came too late.
+                    (Some(at), "attaching") if one["connection_info"].is_object() => {
+                        self.complete(&one).await?;
+                        missing.remove(at);
+                    }
+                    (Some(at), "reserved") if self.is_in_progress(request.node, &missing[at].0) => {
+                        return Err(ProvisionError::transient(format!(
+                            "Cinder has not exported volume {} yet",
+                            missing[at].0
+                        )));
+                    }
+                    // An attachment that was left incomplete is deleted and created again.
+                    _ => {
+                        let path = format!("attachments/{}", text(&one["id"]));
+                        self.0.call_if_exists("DELETE", &path, Value::Null).await?;
+                    }
                 }
             }
             for (id, tenant) in &missing {

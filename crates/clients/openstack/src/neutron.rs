@@ -477,6 +477,14 @@ impl Networks for NeutronClient {
         Box::pin(async move { self.describe(&vifs).await })
     }
 
+    fn ramdisk_network_data(
+        &self,
+        node: NodeId,
+        vifs: Vec<Vif>,
+    ) -> BoxFuture<'_, Result<Option<Value>, ProvisionError>> {
+        Box::pin(self.describe_ramdisk(node, vifs))
+    }
+
     fn find_vif(
         &self,
         vif: Box<str>,

@@ -1,14 +1,46 @@
 //! Describes the VIFs of an instance in the format of `network_data.json`, for a config drive that
-//! lacks it. Sources: Nova's `virt/netutils.py`, and cloud-init's `sources/helpers/openstack.py`.
+//! lacks it, and the ports of a ramdisk for its boot medium.
+//!
+//! Sources: Nova's `virt/netutils.py`, and cloud-init's `sources/helpers/openstack.py`.
 
-use super::NeutronClient;
+use super::{NeutronClient, OWNER};
 use crate::rest::{escaped, text};
+use baton_model::ids::NodeId;
 use baton_model::machine::ProvisionError;
-use baton_model::port::network::Vif;
+use baton_model::port::network::{Card, Vif};
 use serde_json::{Value, json};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 impl NeutronClient {
+    /// Returns `None` unless the ramdisk has an address that only this data can give it.
+    pub(super) async fn describe_ramdisk(
+        &self,
+        node: NodeId,
+        vifs: Vec<Vif>,
+    ) -> Result<Option<Value>, ProvisionError> {
+        let path = format!("ports?device_id={node}");
+        let mut ports = self.0.list(&path, "ports").await?;
+        ports.retain(|port| port["device_id"] == node.to_string() && port["device_owner"] == OWNER);
+        // All conductors have to build the same medium.
+        ports.sort_by_key(|port| port["mac_address"].to_string());
+        let own = ports.iter().map(|port| Vif {
+            id: text(&port["id"]).into(),
+            card: Card::default(),
+            bond: None,
+            is_wanted: true,
+        });
+        let used = if ports.is_empty() {
+            vifs
+        } else {
+            own.collect()
+        };
+        let has_static = |data: &Value| {
+            let mut networks = data["networks"].as_array().into_iter().flatten();
+            networks.any(|network| network["ip_address"].is_string())
+        };
+        Ok(self.describe(&used).await?.filter(has_static))
+    }
+
     /// Returns `None` if no VIF has an address.
     pub(super) async fn describe(&self, vifs: &[Vif]) -> Result<Option<Value>, ProvisionError> {
         let (mut links, mut networks, mut services) = (Vec::new(), Vec::new(), Vec::new());

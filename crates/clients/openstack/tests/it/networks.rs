@@ -499,6 +499,27 @@ async fn a_bond_without_an_address_keeps_that_of_its_vif_through_a_rebuild() {
 }
 
 #[tokio::test]
+async fn a_ramdisk_gets_network_data_only_in_a_subnet_without_dhcp() {
+    let simulator = simulator().await;
+    let client = client(&simulator);
+    for (name, has_dhcp) in [("racks", true), ("cleaning", false)] {
+        let network = simulator.network(name).to_string();
+        let subnet = json!({"network_id": network, "ip_version": 4, "cidr": "192.0.2.0/25", "enable_dhcp": has_dhcp});
+        create(&simulator, "subnet", &subnet);
+        let request = connection(Some(name), None, false);
+        assert_eq!(client.connect(request.clone()).await, Ok(()));
+        let data = client.0.ramdisk_network_data(request.node, Vec::new());
+        let found = data.await.expect("a response").map(|data| {
+            let (link, network) = (&data["links"][0], &data["networks"][0]);
+            json!([link["ethernet_mac_address"], network["ip_address"]])
+        });
+        let port = simulator.ports().remove(0);
+        let expected = json!([MAC, port["fixed_ips"][0]["ip_address"]]);
+        assert_eq!(found, (!has_dhcp).then_some(expected));
+    }
+}
+
+#[tokio::test]
 async fn a_reserved_vif_has_its_addresses_for_the_config_drive_and_no_switch_port_yet() {
     let simulator = simulator().await;
     let network = simulator.network("routed").to_string();

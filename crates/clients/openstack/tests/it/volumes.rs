@@ -10,6 +10,7 @@ use baton_model::secret::Secret;
 use baton_openstack::{CinderClient, ComputeOptions, ServiceLogin};
 use serde_json::{Value, json};
 use std::convert::Infallible;
+use std::sync::{Arc, Mutex};
 use tokio::net::TcpListener;
 use uuid::Uuid;
 
@@ -54,6 +55,15 @@ async fn detach(has_nova: bool) -> Result<(), ProvisionError> {
 }
 
 async fn attach(has_nova: bool, volumes: Vec<(Box<str>, Tenant)>) -> Result<(), ProvisionError> {
+    let client = client(move |request, url| respond(request, url, has_nova)).await;
+    client.attach(wanted(volumes)).await
+}
+
+type Request = hyper::Request<hyper::body::Incoming>;
+
+async fn client(
+    respond: impl Fn(&Request, &str) -> (u16, Value) + Send + Sync + 'static,
+) -> CinderClient {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let section = CinderSection {
@@ -67,7 +77,7 @@ async fn attach(has_nova: bool, volumes: Vec<(Box<str>, Tenant)>) -> Result<(), 
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             let service = hyper::service::service_fn(|request| {
-                let (status, body) = respond(&request, &url, has_nova);
+                let (status, body) = respond(&request, &url);
                 let response = hyper::Response::builder()
                     .status(status)
                     .header("x-subject-token", "token");
@@ -82,15 +92,56 @@ async fn attach(has_nova: bool, volumes: Vec<(Box<str>, Tenant)>) -> Result<(), 
         }
     });
     let options = ComputeOptions::from_login(&section.login()).unwrap();
-    let wanted = Attachments {
+    CinderClient::new(ServiceLogin::new(options).unwrap())
+}
+
+fn wanted(volumes: Vec<(Box<str>, Tenant)>) -> Attachments {
+    Attachments {
         node: NODE,
         instance: None,
         connector: Json::default(),
         volumes,
-    };
-    CinderClient::new(ServiceLogin::new(options).unwrap())
-        .attach(wanted)
-        .await
+    }
+}
+
+#[tokio::test]
+async fn an_attachment_that_cinder_finishes_after_the_timeout_is_used() {
+    let status = Arc::new(Mutex::new(""));
+    let shared = Arc::clone(&status);
+    let client = client(move |request, url| {
+        let (mut status, path) = (shared.lock().unwrap(), request.uri().path());
+        match request.method().as_str() {
+            "POST" if path.ends_with("/attachments") => {
+                assert_eq!(std::mem::replace(&mut *status, "reserved"), "");
+                (504, json!({}))
+            }
+            "POST" if path.ends_with("/action") => {
+                assert_eq!(std::mem::replace(&mut *status, "attached"), "attaching");
+                (200, json!({}))
+            }
+            "GET" if path.contains("/volumes/") => {
+                (200, json!({"volume": {"status": "available"}}))
+            }
+            "GET" => {
+                let info = (*status != "reserved").then(|| json!({"target_lun": 1}));
+                let one = json!({"id": "1", "instance": NODE.to_string(), "volume_id": "v", "status": *status, "connection_info": info});
+                let all = Vec::from_iter((!status.is_empty()).then_some(one));
+                (200, json!({"attachments": all}))
+            }
+            method => {
+                assert_eq!(method, "POST");
+                respond(request, url, false)
+            }
+        }
+    });
+    let client = client.await;
+    let attach = || client.attach(wanted(vec![("v".into(), Tenant::default())]));
+    for _ in 0..2 {
+        assert!(!attach().await.unwrap_err().is_final);
+    }
+    *status.lock().unwrap() = "attaching";
+    assert_eq!(attach().await, Ok(()));
+    assert_eq!(*status.lock().unwrap(), "attached");
 }
 
 #[tokio::test]

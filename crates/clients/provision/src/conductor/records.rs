@@ -325,6 +325,16 @@ impl Attempts for Records {
         )
     }
 
+    fn ramdisk_network_data(&self, node: NodeId) -> Option<NetworkData<'_>> {
+        let record = self.record(node)?;
+        let vifs = match record.interfaces.network {
+            NetworkInterface::Flat => networks::vifs(&self.state.read(), &record),
+            NetworkInterface::Neutron => Vec::new(),
+            _ => return None,
+        };
+        Some(self.neutron.as_ref()?.ramdisk_network_data(node, vifs))
+    }
+
     fn record(&self, node: NodeId) -> Option<Arc<NodeRecord>> {
         self.state.read().node(node).cloned()
     }

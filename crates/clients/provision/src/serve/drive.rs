@@ -1,8 +1,11 @@
-//! Makes the config drive that an agent requests.
+//! Makes the config drive that an agent requests, and the network data of a boot medium.
 
+use super::NetworkData;
 use super::{Attempt, Files, Refusal};
+use crate::boot::{BootImage, Parameters};
 use crate::config_drive::{self, ConfigDrive, ConfigDriveError};
 use baton_model::ids::NodeId;
+use baton_model::json::Json;
 use bytes::Bytes;
 use hyper::StatusCode;
 use serde_json::Value;
@@ -11,6 +14,8 @@ use tokio::time::{sleep, timeout};
 
 /// How long a config drive waits for Neutron. The agent waits 30 s for the drive.
 const NEUTRON_WAIT: Duration = Duration::from_secs(25);
+/// How long a boot medium waits for Neutron. A BMC requests it within the command that inserts it.
+const MEDIUM_WAIT: Duration = Duration::from_secs(5);
 /// The pause between two attempts. All machines of a wave share Neutron.
 const NEUTRON_PAUSE: Duration = Duration::from_secs(3);
 
@@ -26,24 +31,50 @@ async fn blocking<T: Send + 'static>(
         .map_err(broken)
 }
 
-impl Files {
-    /// Returns the network data of the node's VIFs. Most instances have DHCP, so a Neutron that is
-    /// down fails no deployment here.
-    async fn network_data(&self, node: NodeId) -> Option<Value> {
-        let mut error = "Neutron has not responded".into();
-        let read = async {
-            loop {
-                match self.attempts.network_data(node)?.await {
-                    Ok(data) => return data,
-                    Err(failed) => error = failed.text,
-                }
-                sleep(NEUTRON_PAUSE).await;
+/// Returns the network data that `request` gets. Most networks have DHCP, so a Neutron that is down
+/// fails no deployment here. The error says why there is no data after `limit`.
+async fn ask_neutron<'a>(
+    limit: Duration,
+    request: impl Fn() -> Option<NetworkData<'a>>,
+) -> Result<Option<Value>, Box<str>> {
+    let mut error = "Neutron has not responded".into();
+    let read = async {
+        loop {
+            match request()?.await {
+                Ok(data) => return data,
+                Err(failed) => error = failed.text,
             }
-        };
-        timeout(NEUTRON_WAIT, read).await.unwrap_or_else(|_| {
+            sleep(NEUTRON_PAUSE).await;
+        }
+    };
+    timeout(limit, read).await.map_err(|_| error)
+}
+
+impl Files {
+    /// Returns the network data of the node's VIFs.
+    async fn network_data(&self, node: NodeId) -> Option<Value> {
+        let data = ask_neutron(NEUTRON_WAIT, || self.attempts.network_data(node)).await;
+        data.unwrap_or_else(|error| {
             tracing::warn!(%node, %error, "the config drive gets no network data, so the instance needs DHCP");
             None
         })
+    }
+
+    /// Returns the parameters of a boot medium. Unless the node has `network_data`, the agent gets
+    /// the static addresses of its ports in Neutron (Ironic `get_node_network_data`).
+    pub(super) async fn medium_parameters(&self, attempt: &Attempt) -> Parameters {
+        let (node, mut parameters) = (attempt.node, attempt.parameters.clone());
+        let is_built = matches!(attempt.image, BootImage::Kernel { .. });
+        if is_built && parameters.api_url.is_some() && parameters.network_data.is_empty() {
+            match ask_neutron(MEDIUM_WAIT, || self.attempts.ramdisk_network_data(node)).await {
+                Ok(Some(Value::Object(data))) => parameters.network_data = Json::from_map(&data),
+                Ok(_) => {}
+                Err(error) => {
+                    tracing::warn!(%node, %error, "the boot medium gets no network data, so the agent needs DHCP");
+                }
+            }
+        }
+        parameters
     }
 
     /// Returns the config drive in the agent's format.

@@ -108,6 +108,10 @@ pub trait Attempts: Send + Sync {
     fn network_data(&self, _: NodeId) -> Option<NetworkData<'_>> {
         None
     }
+    /// Like [`Self::network_data`], for the ramdisk. The future gives `None` if DHCP suffices.
+    fn ramdisk_network_data(&self, _: NodeId) -> Option<NetworkData<'_>> {
+        None
+    }
     /// Tells the conductor of a node why its machine did not get a boot file.
     fn report_failure(&self, _: NodeId, _error: &str) {}
     /// Returns the firmware that the BMC of a node is allowed to fetch with this access key.
@@ -503,10 +507,8 @@ impl Files {
         if let Some(medium) = self.media().get(&name) {
             return Ok(medium);
         }
-        let medium = self
-            .boots
-            .medium(&attempt.image, &attempt.parameters)
-            .await?;
+        let parameters = self.medium_parameters(attempt).await;
+        let medium = self.boots.medium(&attempt.image, &parameters).await?;
         let mut media = self.media();
         media.sweep(|(node, key)| self.attempts.is_current(*node, key));
         Ok(media.insert(name, medium))

@@ -264,6 +264,7 @@ pub(super) fn properties_of(
         (Slot::Rescue, _) if RescueInterface::from(interface) == RescueInterface::Agent => RESCUE,
         (Slot::Vendor, FAKE) => FAKE_VENDOR,
         (Slot::Deploy | Slot::Inspect | Slot::Power | Slot::Rescue, FAKE) => FAKE_ANY,
+        (Slot::Deploy, _) => IMAGE,
         _ => &[],
     };
     own.iter().chain(boot).copied()
@@ -301,6 +302,18 @@ const RAMDISK: &[(&str, &str)] = &[
     (
         "kernel_append_params",
         "Further kernel parameters for the ramdisk. Optional.",
+    ),
+];
+
+/// Horizon's dialog removes each key of `driver_info` that is not a property of the driver.
+const IMAGE: &[(&str, &str)] = &[
+    (
+        "image_download_source",
+        "From where the machine downloads its image: local, http or swift, unless instance_info has this key. Optional.",
+    ),
+    (
+        "image_pull_secret",
+        "Credentials for the registry of an oci:// image, unless instance_info has this key. Optional.",
     ),
 ];
 

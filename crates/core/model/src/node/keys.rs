@@ -14,8 +14,6 @@ static DRIVER_INFO: LazyLock<Vec<&str>> = LazyLock::new(|| {
         "fail_on_binding_failure",
         "has_dedicated_power_supply",
         "idle_network",
-        "image_download_source",
-        "image_pull_secret",
     ]);
     keys.extend(NETWORK_KEYS);
     let enabled = Enabled::everything();

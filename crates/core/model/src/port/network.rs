@@ -124,6 +124,14 @@ pub trait Networks: Send + Sync {
     /// Returns `network_data.json` for an instance with these VIFs; `None` if none has an address.
     fn network_data(&self, vifs: Vec<Vif>) -> BoxFuture<'_, Result<Option<Value>, ProvisionError>>;
 
+    /// Returns `network_data.json` for the ramdisk of a node; `None` if it can use DHCP. Without
+    /// ports of its own, the ramdisk uses these VIFs.
+    fn ramdisk_network_data(
+        &self,
+        node: NodeId,
+        vifs: Vec<Vif>,
+    ) -> BoxFuture<'_, Result<Option<Value>, ProvisionError>>;
+
     /// Returns the physical networks in which a VIF can be used; an empty list if any will do.
     /// Fails if `tenant` may not use the VIF.
     fn find_vif(
