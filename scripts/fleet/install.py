@@ -32,6 +32,8 @@ from cluster import Cluster, until
 CONDUCTORS = 3
 # The machines with which `baton deploy` begins. Versions before 0.7.0 never take more at once.
 WAVE = 50
+# Personalities of the simulator. The machines of one model have consecutive numbers, as in racks.
+MODELS = ("generic", "idrac", "ilo", "supermicro")
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f"
 
 # Ironic's defaults, with iPXE and without Neutron. Each conductor has its own web server, and so its own link.
@@ -112,6 +114,7 @@ def baton_site(program: str, options: argparse.Namespace, origin: str, farm: Far
         key.write_text(KEY)
         command = [program, "deploy", "m*", f"--admin=127.0.0.1:{first.admin.port}", "--wait", f"--ssh-key={key}"]
         command += [f"--image={origin}/{files.IMAGE}", f"--checksum={options.sha256}"]
+        command += [f"--at-once={options.at_once}"] if options.at_once else []
 
         def deploy() -> None:
             process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True)
@@ -177,6 +180,7 @@ async def install(program: str | None, count: int, options: argparse.Namespace) 
         machines = model.Machines(script)
         await stack.enter_async_context(machines.running(directory / "machine"))
         guests = ["--power=off", f"--program={directory / 'machine'}"]
+        guests += ["--personality=" + ",".join(MODELS[number * options.models // count] for number in range(count))]
         farm = Farm(options.programs[0], options.port // 100, 0, count, str(directory), count, guests)
         stack.callback(farm.stop)
         site = baton_site(program, options, origin, farm) if program else ironic_site(directory, options, origin, farm)
@@ -209,6 +213,8 @@ def main() -> int:
     parser = arguments(__doc__)
     parser.add_argument("--machines", type=int, nargs="*", default=[40, 1000], help="the sizes for baton")
     parser.add_argument("--ironic", type=int, default=40, metavar="MACHINES", help="the size for Ironic; 0 omits it")
+    parser.add_argument("--models", type=int, default=4, choices=range(1, 5), help="how many models the machines have")
+    parser.add_argument("--at-once", type=int, metavar="MACHINES", help="that option of `baton deploy`")
     parser.add_argument("--qcow2", action="store_true", help="set force_raw_images = false")
     parser.add_argument("--minutes", type=int, default=25, help="stop a run then, and calculate the rest")
     parser.add_argument("--port", type=int, default=7385, help="the first port of the conductors")
