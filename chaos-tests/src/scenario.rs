@@ -28,7 +28,7 @@ const HEALING_LIMIT_MS: u64 = 90_000;
 
 /// The time limit for provisioning flows to reach a stable state after the cluster has healed. It
 /// is enough for one callback timeout plus a clean-up that pauses for 120 s.
-const SETTLING_LIMIT_MS: u64 = 180_000;
+const SETTLING_LIMIT_MS: u64 = 240_000;
 
 /// How long the cluster must stay healthy after the flows have settled: enough for power sync to
 /// read every machine twice.

@@ -34,8 +34,8 @@ pub(crate) const RACE_WINDOW: Duration = Duration::from_secs(600);
 /// `read_back_after` in half of the runs with nova-compute, as in `baton dev`.
 pub(crate) const READ_BACK_AFTER: Duration = Duration::from_secs(2);
 
-/// The timeout of each waiting provision state, such as `clean wait`. It is enough for several
-/// boots of the machine, even if another conductor takes over the node during each boot.
+/// The shortest timeout of a waiting provision state, such as `clean wait`. It is enough for
+/// several boots of the machine, even if another conductor takes over the node during each boot.
 pub const CALLBACK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The same for runs with slowness: as in production, it is far longer than a stall.

@@ -10,7 +10,8 @@ use std::fmt;
 use std::panic::catch_unwind;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
+use tokio::time::Instant;
 
 /// The sequences of one seed. They take less time than its run of the cluster.
 const SEQUENCES: u32 = 150;

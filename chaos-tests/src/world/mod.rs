@@ -133,7 +133,8 @@ impl World {
             fast_track,
             callback_timeout: match plan.bad_day {
                 Some(BadDay::Slowness) => settings::LONG_CALLBACK_TIMEOUT,
-                _ => settings::CALLBACK_TIMEOUT,
+                // As in production, no outage of the conductors outlasts it.
+                _ => settings::CALLBACK_TIMEOUT.max(Duration::from_millis(plan.faults_ms + 15_000)),
             },
             admin_files: (has_api || has_nova)
                 .then(|| Arc::new(tempfile::tempdir().expect("a temporary directory"))),

@@ -4,19 +4,15 @@ use crate::faults::Fault;
 use crate::scenarios::flow;
 use baton_engine::interface::Effect;
 use baton_flows::machine::{Account, Event, Machine};
-use baton_flows::world::passwords::{NEW, OLD, info_with};
+use baton_flows::world::passwords::{NEW, OLD, info_with, password_of};
 use baton_flows::world::{Point, Scenario, World};
 use baton_model::command::{Refusal, Reply};
-use baton_model::driver::BmcTarget;
-use baton_model::driver::passwords::LOGIN_KEYS;
 use baton_model::ids::{LogIndex, RequestId};
-use baton_model::json::Json;
 use baton_model::machine::Call;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::intent::PasswordWork;
 use baton_model::node::logins::RequiredChange;
 use baton_model::node::provision::ProvisionState as State;
-use baton_model::node::record::NodeRecord;
 use baton_model::port::node::NodeRequest;
 
 fn give_account(machine: &mut Machine, ends_sessions: bool, declines: bool) {

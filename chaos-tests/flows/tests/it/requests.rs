@@ -9,7 +9,7 @@ use baton_flows::requests::{power, rescue, verb};
 use baton_flows::world::{NODE, Scenario, World};
 use baton_model::command::{Command, DeleteNode, Refusal, Reply};
 use baton_model::compat::texts::FENCED;
-use baton_model::ids::{RequestId, WallMs};
+use baton_model::ids::WallMs;
 use baton_model::machine::Flow;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::intent::Rewiring;

@@ -1,17 +1,11 @@
 //! The scenarios to test.
 
-use baton_flows::machine::{Durations, Machine};
-use baton_flows::nodes::{self, instance_info};
 use baton_flows::requests::{power, rescue, run_steps, step, verb, with_steps};
-use baton_flows::world::Scenario;
-use baton_model::level::LEVEL;
-use baton_model::node::power::{Caller, PowerRequest, PowerState};
+use baton_flows::world::{Line, Scenario};
+use baton_model::node::power::{Caller, PowerRequest};
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
-use baton_model::node::steps::name_of;
 use baton_model::port::node::NodeRequest;
-use baton_model::settings::NodeSettings;
-use std::time::Duration;
 
 /// A scenario that begins with this request.
 pub(crate) fn flow(name: &str, state: State, request: NodeRequest, goal: State) -> Scenario {
