@@ -4,8 +4,10 @@ use super::{Example, Rehearsal, page};
 use crate::support::get;
 use serde_json::{Value, json};
 use std::fs;
+use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 struct Site {
     rehearsal: Rehearsal,
@@ -130,8 +132,8 @@ fn recipe(title: &str) -> Vec<Example> {
     Example::all(section.expect("the recipe"))
 }
 
-/// Returns a second address of a BMC.
-fn forward(bmc: String) -> String {
+/// Returns a second address of a BMC, which responds until `is_closed` is set.
+fn forward(bmc: String, is_closed: &'static AtomicBool) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     std::thread::spawn(move || {
@@ -142,7 +144,11 @@ fn forward(bmc: String) -> String {
             let reverse = (server.try_clone().unwrap(), client.try_clone().unwrap());
             for (mut from, mut to) in [(client, server), reverse] {
                 std::thread::spawn(move || {
-                    drop(std::io::copy(&mut from, &mut to));
+                    let mut buffer = [0; 16384];
+                    while let Ok(count @ 1..) = from.read(&mut buffer)
+                        && !is_closed.load(Relaxed)
+                        && to.write_all(&buffer[..count]).is_ok()
+                    {}
                     drop(to.shutdown(Shutdown::Both));
                 });
             }
@@ -202,7 +208,9 @@ fn each_recipe_works_as_it_is_written() {
     );
     assert_eq!(site.erasures(), erasures);
 
-    let moved = bmcs.clone().map(forward);
+    static NEVER: AtomicBool = AtomicBool::new(false);
+    static HAS_MOVED: AtomicBool = AtomicBool::new(false);
+    let moved = bmcs.clone().map(|bmc| forward(bmc, &NEVER));
     site.write_list("moved.csv", [&moved[0], &moved[1]], "");
     site.prints(
         "baton enroll moved.csv --yes",
@@ -213,6 +221,22 @@ fn each_recipe_works_as_it_is_written() {
     site.prints("baton enroll moved.csv --yes", false, "");
     site.prints("baton nodes r1-07 --columns bmc", true, &bmcs[0]);
     site.write_list("moved.csv", [&moved[0], &moved[1]], "password");
+    site.prints("baton enroll moved.csv --yes", false, "still responds");
+    // The addresses of the simulator cannot go away, but these can.
+    let former = bmcs.clone().map(|bmc| forward(bmc, &HAS_MOVED));
+    for (name, bmc) in ["r1-07", "r1-08"].into_iter().zip(&former) {
+        let password = "--set driver_info/redfish_password=password";
+        site.prints(
+            &format!(
+                "baton edit {name} --set driver_info/redfish_address=https://{bmc} {password}"
+            ),
+            true,
+            "",
+        );
+    }
+    site.write_list("former.csv", [&former[0], &former[1]], "password");
+    site.prints("baton enroll former.csv --yes --check-hardware", true, "");
+    HAS_MOVED.store(true, Relaxed);
     site.follow(&recipe("Move a rack"));
     site.prints("baton nodes r1-07 --columns bmc", true, &moved[0]);
     site.prints("baton api nodes/r1-07", true, "redfish_system_uuid");

@@ -490,8 +490,9 @@ pub(crate) fn effect(node: &NodeRecord, provided: Provided, keeps_data: bool) ->
     let condition = node
         .has_instance()
         .then_some("if its instance is destroyed, ");
-    let raid = raid::wanted(node, Arrays::expected(node, provided))
-        .map(|_| "; but --raid destroys the data of the disks that it uses");
+    let raid = raid::wanted(node, Arrays::expected(node, provided)).map(
+        |_| "; but --raid destroys the data of the disks that it uses, and of any software RAID",
+    );
     let effect = Effect::of_deployment(node, provided);
     format!(
         "{}{effect}{}",

@@ -78,7 +78,8 @@ impl Planner {
             return Err(format!("{text}; accept it with `--trust {sha256}`").into());
         }
         if let Some(node) = before.as_deref().filter(|_| entry.moves) {
-            relocation::check(&self.detector, node, &plan.login).await?;
+            let check = relocation::check(&self.detector, &self.state, node, &plan.login);
+            trials.try_password(&wanted, check).await??;
         }
         let has_new_hardware = plan.has_new_hardware;
         let verify = self.verify(&runner, plan, found.warning);

@@ -4,7 +4,7 @@
 use super::count::entries;
 use super::node::{is_skipped, skip_hints};
 use super::record::{Disk, SystemDisk, text};
-use crate::hardware::root_device::choice::{Hints, hints_in, matches};
+use crate::hardware::root_device::choice::{Hints, hints_in, matches, names_one_disk};
 use crate::machine::DISK_BYTES_MIN;
 use crate::node::record::NodeRecord;
 use serde_json::Value;
@@ -12,9 +12,6 @@ use std::fmt;
 
 /// The argument of `deploy.write_image` that sends the image to the disk of the former system.
 pub const SAME_DISK: &str = "baton_same_disk";
-
-/// The hints that name one disk or one slot, and so can name the replacement of a disk.
-const IDENTIFYING: [&str; 4] = ["serial", "wwn", "wwn_with_extension", "by_path"];
 
 /// Why no disk is known to have the system.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -88,11 +85,11 @@ fn family(entry: &Value) -> String {
     name.chars().take("/dev/sd".len()).collect()
 }
 
-/// Returns the disks that the hints fit at some boot.
+/// Returns the disks that the hints fit at some boot. A disk that only may fit can have data.
 fn hinted<'a>(disks: &[&'a Value], hints: &Hints) -> Vec<&'a Value> {
     let fitting = |hints: &Hints| {
         let all = disks.iter().copied();
-        Vec::from_iter(all.filter(|entry| matches(entry, hints) != Some(false)))
+        Vec::from_iter(all.filter(|entry| matches(entry, hints) == Some(true)))
     };
     let (today, mut lasting) = (fitting(hints), hints.clone());
     lasting.retain(|key, _| !["name", "hctl"].contains(&key.as_str()));
@@ -113,12 +110,11 @@ pub fn find_system_disk<'a>(
     let mut disks = Vec::from_iter(entries(inventory));
     let hints = hints_in(&node.instance_info.summary_map(), &node.properties.to_map());
     if let Some(recorded) = node.system_disk() {
-        let identifies = |hints: &Hints| IDENTIFYING.iter().any(|key| hints.contains_key(*key));
         match recorded.candidates(&disks) {
             same if same.len() == 1 => return Ok(same[0]),
             same if !same.is_empty() => disks = same,
             // A hint such as a size may now fit a disk with data.
-            _ if hints.as_ref().is_some_and(identifies) => {}
+            _ if hints.as_ref().is_some_and(names_one_disk) => {}
             _ => return Err(NoSystemDisk::Gone(recorded.disk.clone())),
         }
     }
@@ -168,7 +164,8 @@ mod tests {
     #[test]
     fn the_recorded_disk_is_found_under_any_name_and_no_other_takes_its_place() {
         let [none, first, size] = [json!({}), json!({"name": "/dev/sda"}), json!({"size": 9})];
-        let new = json!({"serial": "N"});
+        let [new, longer] = [json!({"serial": "N"}), json!({"serial": "B0"})];
+        let [part, not] = [json!({"serial": "<in> A"}), json!({"serial": "s!= C"})];
         for (recorded, hints, today, expected) in [
             ("sda:A::9", &none, "sda:B::9 sdb:A::9", "sdb"),
             ("sda:A::9", &first, "sda:B::9 sdb:A::9", "sdb"),
@@ -185,6 +182,9 @@ mod tests {
             ("sda:A::9", &none, "sda:B::9", "gone"),
             ("sda:A::9", &first, "sda:B::9", "gone"),
             ("sda:A::9", &size, "sda:B::9", "gone"),
+            ("sda:A::9", &part, "sda:B::9", "gone"),
+            ("sda:A::9", &not, "sda:B::9", "gone"),
+            ("sda:A::9", &longer, "sda:B::9", "none"),
             ("sda:A::9", &new, "sda:B::9 sdb:N::9", "sdb"),
         ] {
             assert_eq!(
@@ -204,6 +204,8 @@ mod tests {
             (&json!({"serial": "B"}), "sda:A::9 sdb:B::9", "sdb"),
             (&json!({"size": 9}), "sda:A::9 sdb:B::20", "sda"),
             (&json!({"size": 9}), "sda:A::9 sdb:B::9", "several"),
+            (&json!({"serial": "<in> B"}), "sda:A::9 sdb:B1::9", "sdb"),
+            (&json!({"serial": "<in> B"}), "sda:A::9", "none"),
             (&json!({"serial": "C"}), "sda:A::9", "none"),
             (&first, "sda:A::9 nvme0n1:B::9", "sda"),
             (&first, "sda:A::9 sdb:B::20", "several"),

@@ -130,7 +130,7 @@ impl RootDisk {
             (None, Err(_)) => (
                 Value::Null,
                 Some(Finding::doubt(
-                    "baton has no record of the disk of its system; unless it has a single disk, or a root device hint that fits one disk, it stops its system and fails without writing",
+                    "baton has no record of the disk of its system; a single disk, or the only one that fits the root device hints, is overwritten even if it is a data disk that has outlived the system's; with several, it stops its system and fails without writing",
                 )),
             ),
         };

@@ -77,9 +77,17 @@ impl Plan {
         }
         let mut steps =
             created.and_then(|volumes| needed(raid::steps(node, volumes), &mut findings));
+        if created.is_some_and(|volumes| raid::has_software_root(volumes))
+            && arrays == Arrays::Kept
+            && !raid::volumes(&node.raid_config).is_empty()
+        {
+            findings.push(Finding::doubt(
+                "`--raid` deletes all its software RAID, also an array that its system has created; `--keep-data` keeps those",
+            ));
+        }
         if wanted.keeps_data {
             steps = Some(keep_data::steps());
-            findings.extend(keep_data::finding(state, node));
+            findings.extend(keep_data::findings(state, node));
         }
         arguments.extend(steps.map(|steps| ("deploy_steps".into(), steps)));
         Self {

@@ -102,7 +102,7 @@ pub fn names_controller(node: &NodeRecord) -> bool {
             .is_some_and(|id| id != "software")
     };
     node.interfaces.raid == RaidInterface::Redfish
-        && wanted(node).is_some_and(|all| all.iter().any(is_named))
+        && wanted(node, Arrays::Kept).is_some_and(|all| all.iter().any(is_named))
 }
 
 /// Returns the warning about a controller or a disk of `target_raid_config` that the BMC does not
@@ -110,7 +110,7 @@ pub fn names_controller(node: &NodeRecord) -> bool {
 #[must_use]
 pub fn missing_part(node: &NodeRecord, controllers: &[Controller]) -> Option<String> {
     let ids = Vec::from_iter(controllers.iter().map(|one| &*one.id)).join(", ");
-    let problem = wanted(node)?.iter().find_map(|volume| {
+    let problem = wanted(node, Arrays::Kept)?.iter().find_map(|volume| {
         let id = volume["controller"]
             .as_str()
             .filter(|id| *id != "software")?;

@@ -54,6 +54,26 @@ impl Trials {
         if wanted.password.is_none() || node.is_some_and(is_known) {
             return verify.await?.into_result();
         }
+        let attempt = async {
+            let verification = verify.await?;
+            let node = &verification.node;
+            let is_accepted = is_verified(node) || node.has_expired_password();
+            let is_decided = is_accepted || node.login_refused.is_some();
+            Ok((
+                verification.into_result(),
+                is_decided.then_some(is_accepted),
+            ))
+        };
+        self.try_password(wanted, attempt).await?
+    }
+
+    /// Runs `attempt` when it may send the row's password. Beside its result, it returns whether
+    /// the BMC has accepted the password, if that is known.
+    pub(super) async fn try_password<T>(
+        &self,
+        wanted: &Wanted,
+        attempt: impl Future<Output = Result<(T, Option<bool>), Failure>>,
+    ) -> Result<T, Failure> {
         let trial = self.of(wanted);
         let permit = trial.permits.acquire().await;
         if trial.refusals.load(SeqCst) == BMCS_MAX {
@@ -62,18 +82,18 @@ impl Trials {
                  none has accepted them; correct them, or repeat the command to try the next {BMCS_MAX}"
             ).into());
         }
-        let verification = verify.await?;
-        if let (Ok(permit), node) = (permit, &verification.node) {
-            if is_verified(node) || node.has_expired_password() {
-                trial.permits.close();
-            } else if node.login_refused.is_some() {
+        let (result, is_accepted) = attempt.await?;
+        match (permit, is_accepted) {
+            (Ok(_), Some(true)) => trial.permits.close(),
+            (Ok(permit), Some(false)) => {
                 permit.forget();
                 if trial.refusals.fetch_add(1, SeqCst) + 1 == BMCS_MAX {
                     trial.permits.close();
                 }
             }
+            _ => {}
         }
-        verification.into_result()
+        Ok(result)
     }
 
     fn of(&self, wanted: &Wanted) -> Arc<Trial> {

@@ -117,6 +117,13 @@ pub fn choose<'a>(disks: &'a [Value], hints: Option<&Hints>, skipped: &Value) ->
     found.next().unwrap_or(Choice::NoDisk)
 }
 
+/// Whether the hints name one disk or one slot, and so can name the replacement of a disk.
+pub(crate) fn names_one_disk(hints: &Hints) -> bool {
+    let keys = ["serial", "wwn", "wwn_with_extension", "by_path"].into_iter();
+    let mut hints = keys.filter_map(|key| hints.get(key)).map(lower);
+    hints.any(|hint| matches!(parse(&hint), Some(("" | "s==", _))))
+}
+
 /// Whether a disk matches all hints; `None` if that is unknown.
 pub(crate) fn matches(disk: &Value, hints: &Hints) -> Option<bool> {
     let results = Vec::from_iter(results(disk, hints));

@@ -399,3 +399,38 @@ fn the_hint_of_a_link_gets_a_warning_until_an_inspection_shows_its_disk() {
         assert_eq!((found, plan.refusal()), (warns, None), "{key} {disks}");
     }
 }
+
+#[test]
+fn keeping_data_is_refused_if_a_deploy_template_would_erase_it() {
+    for (interface, step, priority, refuses, warns) in [
+        ("deploy", "erase_devices_metadata", 90, true, true),
+        ("deploy", "erase_devices_express", 90, true, true),
+        ("raid", "apply_configuration", 90, true, true),
+        ("deploy", "site_step", 50, false, true),
+        ("deploy", "erase_devices", 0, false, false),
+        ("bios", "apply_configuration", 110, false, false),
+    ] {
+        let steps = json!([{"interface": interface, "step": step, "priority": priority}]);
+        let template = Stored::Object(Arc::new(Object {
+            name: Some("CUSTOM_A".into()),
+            body: to_json(&json!({"name": "CUSTOM_A", "steps": steps})).into(),
+            ..Object::new(Kind::DeployTemplate, NODE.0, WallMs(0))
+        }));
+        let mut node = node();
+        node.instance_info = to_json(&json!({"traits": ["CUSTOM_A"]})).into();
+        let wanted = Deployment {
+            keeps_data: true,
+            ..Deployment::default()
+        };
+        let plan = plan(&node, vec![template], &wanted).1;
+        let is_found = plan
+            .findings
+            .iter()
+            .any(|one| one.cause.contains("deploy template"));
+        assert_eq!(
+            (plan.refusal().is_some(), is_found),
+            (refuses, warns),
+            "{step}"
+        );
+    }
+}
