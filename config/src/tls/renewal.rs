@@ -8,6 +8,7 @@ use rustls::crypto::ring;
 use rustls::sign::CertifiedKey;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 pub(super) type CaFile = Reloading<Arc<Trusted>>;
@@ -16,8 +17,12 @@ pub(super) type CaFile = Reloading<Arc<Trusted>>;
 static CA_FILES: Mutex<BTreeMap<PathBuf, Weak<CaFile>>> = Mutex::new(BTreeMap::new());
 
 pub(super) fn ca_file(path: &Path) -> Result<Arc<CaFile>, CertificateError> {
-    let own = path.to_owned();
+    let (own, is_reload) = (path.to_owned(), AtomicBool::new(false));
     let load = move || {
+        // The first load skips a broken certificate, but a renewed file can be half written.
+        if is_reload.swap(true, Relaxed) {
+            certificates(&own)?;
+        }
         let trusted = Trusted::new(authorities(&own)?);
         Ok(Arc::new(trusted.map_err(|error| {
             CertificateError::unusable(&own, error)

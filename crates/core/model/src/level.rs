@@ -294,6 +294,8 @@ features! {
         /// Conductors reserve room for each other's conversions, and compare the sources of their
         /// downloads and the ramdisks that they serve.
         ImageReservations,
+        /// A boot medium has the static addresses of the ramdisk's ports in Neutron.
+        MediumAddresses,
     }
 }
 

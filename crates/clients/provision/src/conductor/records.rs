@@ -326,7 +326,9 @@ impl Attempts for Records {
     }
 
     fn ramdisk_network_data(&self, node: NodeId) -> Option<NetworkData<'_>> {
-        let record = self.record(node)?;
+        // All conductors must build the same medium.
+        let has_feature = self.state.read().has(Feature::MediumAddresses);
+        let record = self.record(node).filter(|_| has_feature)?;
         let vifs = match record.interfaces.network {
             NetworkInterface::Flat => networks::vifs(&self.state.read(), &record),
             NetworkInterface::Neutron => Vec::new(),

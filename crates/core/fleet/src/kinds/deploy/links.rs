@@ -56,16 +56,20 @@ pub(super) fn complete(data: &mut Value, inventory: &Value) {
     }
     // With NetworkManager, cloud-init before 24 writes only the name servers of a network.
     let services = given["services"].as_array().into_iter().flatten();
-    let servers = services.filter(|one| one["type"] == "dns" && one["address"].is_string());
-    let servers: Vec<Value> = servers.map(|one| one["address"].clone()).collect();
+    let servers = services.filter(|one| one["type"] == "dns");
+    let servers = Vec::from_iter(servers.filter_map(|one| one["address"].as_str()));
     let networks = data.get_mut("networks").and_then(Value::as_array_mut);
-    for one in networks
-        .into_iter()
-        .flatten()
-        .filter(|_| !servers.is_empty())
-    {
-        if one["ip_address"].is_string() && one["dns_nameservers"].is_null() {
-            one["dns_nameservers"] = servers.clone().into();
+    for one in networks.into_iter().flatten() {
+        // NetworkManager refuses a profile with a name server for an IP version that is disabled.
+        let is_ipv6 = one["ip_address"]
+            .as_str()
+            .map(|address| address.contains(':'));
+        let own = servers
+            .iter()
+            .filter(|server| Some(server.contains(':')) == is_ipv6);
+        let own = Vec::from_iter(own.copied());
+        if !own.is_empty() && one["dns_nameservers"].is_null() {
+            one["dns_nameservers"] = own.into();
         }
     }
 }
@@ -129,7 +133,17 @@ pub(super) fn doubts(data: &Value, inventory: &Value) -> impl Iterator<Item = &'
         })
     };
     let has = |key: &str| link(data, |one| one["type"] == "bond" && !one[key].is_null()).is_some();
+    let is_renamed = |card: &Value| {
+        card["name"]
+            .as_str()
+            .is_some_and(|name| name.starts_with("uplink"))
+            && inspected_name(inventory, card).is_some_and(|name| has_long_vlan(data, card, name))
+    };
     let all = [
+        (
+            link(data, is_renamed).is_some(),
+            "its card is named uplink and a number, because the name of its VLAN would be too long; user data must use that name",
+        ),
         (
             link(data, |one| is_card(one) && may_be_long(one)).is_some(),
             "cloud-init names a VLAN after its card, and Linux refuses more than 15 characters, as in enp130s0f0np0.103; give the card's link in network_data a short `name`",
@@ -149,4 +163,24 @@ pub(super) fn doubts(data: &Value, inventory: &Value) -> impl Iterator<Item = &'
     ];
     all.into_iter()
         .filter_map(|(holds, text)| holds.then_some(text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_static_network_gets_only_the_name_servers_of_its_ip_version() {
+        let mut data = json!({
+            "services": (["192.0.2.53", "2001:db8::53"].map(|address| json!({"type": "dns", "address": address}))),
+            "networks": [{"ip_address": "192.0.2.7"}, {"ip_address": "2001:db8::7"}, {"type": "ipv4_dhcp"}],
+        });
+        complete(&mut data, &Value::Null);
+        let servers = [0, 1, 2].map(|at| data["networks"][at]["dns_nameservers"].clone());
+        assert_eq!(
+            servers,
+            [json!(["192.0.2.53"]), json!(["2001:db8::53"]), Value::Null]
+        );
+    }
 }

@@ -35,6 +35,10 @@ pub(super) fn links(state: &ClusterState, node: &NodeRecord, mac: &str) -> Optio
         "ethernet_mac_address": group["address"].as_str().unwrap_or(mac),
     });
     for (key, value) in group["properties"].as_object().into_iter().flatten() {
+        // netplan would refuse the whole network for the first two, and the group has its own mode.
+        if ["bond-primary", "bond-arp-ip-target", "bond-mode"].contains(&key.as_str()) {
+            continue;
+        }
         let key = key.replace('-', "_");
         let option = key.strip_prefix("bond_").unwrap_or(&key);
         if option != "links" {

@@ -185,6 +185,10 @@ fn port_group() -> impl Strategy<Value = (Value, [&'static str; 2], bool)> {
         ),
         (json!({"arp_ip_target": "192.0.2.1"}), ""),
         (json!({"primary": "eth0"}), ""),
+        (
+            json!({"bond-primary": "eth0", "bond-mode": "broadcast"}),
+            "MIIMonitorSec=100ms",
+        ),
     ]);
     (modes, properties).prop_map(|((mode, of_mode), (properties, of_properties))| {
         let lines = [of_mode, of_properties];
