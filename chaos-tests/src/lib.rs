@@ -23,7 +23,7 @@ pub mod operations;
 pub mod oracle;
 pub mod plan;
 pub mod plant;
-pub mod protections;
+mod protections;
 pub mod scenario;
 pub mod seeds;
 pub mod settings;

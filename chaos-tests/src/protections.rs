@@ -3,7 +3,7 @@
 
 use crate::flows::{Ending, FlowMachine};
 use crate::operations::{self, Action};
-use crate::plan::Subset;
+use crate::plan::{Plan, Subset};
 use crate::trace::short;
 use crate::world::World;
 use crate::world::admin::Response;
@@ -72,22 +72,28 @@ struct User {
 }
 
 /// The users, each with one machine.
-pub struct Protections {
+pub(crate) struct Protections {
     users: Vec<User>,
     events: Subset,
     random: Rng,
 }
 
 impl Protections {
+    /// Creates the users of a plan, who have no machines yet.
+    pub(crate) fn new(plan: Plan) -> Self {
+        Self {
+            users: Vec::new(),
+            events: plan.events,
+            random: Rng::seeded(plan.seed).child("protections"),
+        }
+    }
+
     /// Adds `count` running machines to a healthy cluster.
-    pub(crate) fn new(
-        world: &mut World,
-        count: u64,
-        events: Subset,
-        mut random: Rng,
-    ) -> Result<Self, String> {
-        operations::prepare(world)?;
-        let mut users = Vec::new();
+    pub(crate) fn enroll(&mut self, world: &mut World, count: u64) -> Result<(), String> {
+        if count > 0 {
+            operations::prepare(world)?;
+        }
+        let Self { users, random, .. } = self;
         for _ in 0..count {
             let node = operations::add(world, Action::Sync, Active)?;
             world.fleet().with(node.id, |one| {
@@ -105,11 +111,7 @@ impl Protections {
                 open: Vec::new(),
             });
         }
-        Ok(Self {
-            users,
-            events,
-            random,
-        })
+        Ok(())
     }
 
     pub(crate) fn are_idle(&self) -> bool {
@@ -153,7 +155,11 @@ impl User {
                 _ if world.nemesis.is_disturbing(world.now()) => Ending::Lost,
                 _ => Ending::Failed,
             };
-            let end = |machine: &mut FlowMachine| machine.end(one.ticket, ending);
+            let end = |machine: &mut FlowMachine| {
+                // The response is newer than each commit so far.
+                machine.follow(world.oracle());
+                machine.end(one.ticket, ending);
+            };
             world.fleet().with(self.node.id, end);
         }
     }

@@ -10,7 +10,6 @@ use crate::workload::{Call, ClientRequest, ClientResult};
 use crate::world::World;
 use crate::world::nemesis::Nemesis;
 use baton_flows::judge::Excuses;
-use baton_flows::rng::Rng;
 use baton_model::node::provision::ProvisionState;
 use std::collections::BTreeMap;
 
@@ -74,7 +73,10 @@ pub struct Report {
 pub fn run(plan: Plan) -> Report {
     let mut world = World::new(plan);
     let mut violations = Vec::new();
-    if let Err(message) = prologue(&mut world).and_then(|()| add_protections(&mut world, plan)) {
+    let mut protections = Protections::new(plan);
+    if let Err(message) =
+        prologue(&mut world).and_then(|()| protections.enroll(&mut world, plan.protected_machines))
+    {
         violations.push(Violation {
             invariant: "healed",
             message,
@@ -90,9 +92,9 @@ pub fn run(plan: Plan) -> Report {
                 violations =
                     result.unwrap_or_else(|message| vec![Violation { invariant, message }]);
             }
-            None => run_with_faults(&mut world, plan),
+            None => run_with_faults(&mut world, plan, &mut protections),
         }
-        settle(&mut world);
+        settle(&mut world, &mut protections);
         violations.extend(invariants::check(&world));
     }
     for violation in &violations {
@@ -156,43 +158,41 @@ pub fn prologue(world: &mut World) -> Result<(), String> {
     Ok(())
 }
 
-fn add_protections(world: &mut World, plan: Plan) -> Result<(), String> {
-    if plan.protected_machines > 0 {
-        let random = Rng::seeded(plan.seed).child("protections");
-        let users = Protections::new(world, plan.protected_machines, plan.events, random)?;
-        world.protections = Some(users);
-    }
-    Ok(())
-}
-
 /// Runs the clients while the nemesis injects faults, and then undoes the faults.
-fn run_with_faults(world: &mut World, plan: Plan) {
+fn run_with_faults(world: &mut World, plan: Plan, protections: &mut Protections) {
     let trouble_ms = plan.faults_ms;
     world.clients_work = true;
     if trouble_ms > 0 {
         let now = world.now();
         world.nemesis.enable(now, plan.fault_mix);
     }
-    world.wait(trouble_ms.max(5_000), 1000, |_| false);
+    world.wait(trouble_ms.max(5_000), 20, |world| {
+        protections.tick(world);
+        false
+    });
     Nemesis::heal(world);
     world.clients_work = false;
 }
 
 /// Waits until everything has healed, and stays so.
-fn settle(world: &mut World) {
-    let is_quiet = |world: &mut World| {
-        let is_enforced =
+fn settle(world: &mut World, protections: &mut Protections) {
+    let healed = world.wait(HEALING_LIMIT_MS, 100, |world| {
+        protections.tick(world);
+        unhealed(world).is_empty()
+    });
+    let mut is_quiet = |world: &mut World| {
+        protections.tick(world);
+        let is_judged =
             |one: &FlowMachine| one.violated_at.is_some() || one.final_verdict().is_ok();
         unhealed(world).is_empty()
             && world.users.are_idle()
-            && world.protections.as_ref().is_none_or(Protections::are_idle)
-            && !world.fleet().each(is_enforced).contains(&false)
+            && protections.are_idle()
+            && !world.fleet().each(is_judged).contains(&false)
             && unsettled(world).is_empty()
     };
-    let healed = world.wait(HEALING_LIMIT_MS, 100, |world| unhealed(world).is_empty());
     if healed {
         world.trace().log("everything has healed");
-        world.wait(SETTLING_LIMIT_MS, 100, is_quiet);
+        world.wait(SETTLING_LIMIT_MS, 100, &mut is_quiet);
         // Keep running, because the next round of power sync may still find a machine that differs
         // from its record.
         world.wait(STEADY_MS, 1000, |_| false);

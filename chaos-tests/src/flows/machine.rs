@@ -344,16 +344,20 @@ impl FlowMachine {
         self.machine.is_writing()
     }
 
-    /// Checks the versions of the node record that were committed since the last call, and advances
-    /// the machine to `now`.
-    pub(super) fn advance(&mut self, now: u64, oracle: &Oracle, is_disturbed: bool) {
-        self.judge.obstacle = is_disturbed.then_some(Excuse::FailedConductor);
+    /// Checks the versions of the node record that were committed since the last call.
+    pub(crate) fn follow(&mut self, oracle: &Oracle) {
         while let Some(record) = oracle.version(self.node.id, self.versions) {
             (self.node, self.versions) = (record, self.versions + 1);
             self.judge.shown(Shown::from(&*self.node));
             self.observe();
             self.follow_flow();
         }
+    }
+
+    /// Follows the node's record, and advances the machine to `now`.
+    pub(super) fn advance(&mut self, now: u64, oracle: &Oracle, is_disturbed: bool) {
+        self.judge.obstacle = is_disturbed.then_some(Excuse::FailedConductor);
+        self.follow(oracle);
         self.heartbeat = self.machine.advance(Mono(now), &self.node);
         if self.events.len() < self.machine.journal().len() {
             self.observe();

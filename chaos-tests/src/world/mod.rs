@@ -1,10 +1,10 @@
 //! The simulated world: hosts with conductors, the network between them, machines, clients and a
 //! fault injector (the nemesis), all on one clock.
 //!
-//! Time advances in ticks of one to ten milliseconds. In each tick the network and the farm (the simulated
-//! BMCs) deliver the packets that are due, the nemesis and the clients act, and then every running
-//! process executes for one tick, one after another on the same thread. Nothing else runs,
-//! so the seed determines everything.
+//! Time advances in ticks of one to ten milliseconds. In each tick the network and the farm (the
+//! simulated BMCs) deliver the packets that are due, the nemesis and the clients act, and then
+//! every running process executes for one tick, one after another on the same thread. Nothing else
+//! runs, so the seed determines everything.
 
 pub mod admin;
 mod backup;
@@ -26,7 +26,6 @@ use crate::flows::{Fleet, Users};
 use crate::oracle::Oracle;
 use crate::plan::{BadDay, Plan};
 use crate::plant::Plant;
-use crate::protections::Protections;
 use crate::settings;
 use crate::trace::Trace;
 use crate::workload::{ClientRequest, Workload};
@@ -74,8 +73,6 @@ pub struct World {
     pub users: Users,
     /// nova-compute, in the runs in which it calls the Bare Metal API.
     pub nova_compute: Option<NovaCompute>,
-    /// The users who protect their machines, in the runs that have them.
-    pub protections: Option<Protections>,
     /// The fault injector.
     pub nemesis: Nemesis,
     /// Whether clients send requests.
@@ -158,7 +155,6 @@ impl World {
         Self {
             now: 0,
             tick_ms: plan.tick_ms,
-            protections: None,
             users: Users::new(chance.child("users"), trace, plan.flow_machines),
             nova_compute: has_nova.then(|| NovaCompute::new(chance.child("nova-compute"))),
             nemesis,
@@ -270,10 +266,6 @@ impl World {
         if let Some(mut nova_compute) = self.nova_compute.take() {
             nova_compute.tick(self);
             self.nova_compute = Some(nova_compute);
-        }
-        if let Some(mut protections) = self.protections.take() {
-            protections.tick(self);
-            self.protections = Some(protections);
         }
         self.manage_services();
         if self.now.is_multiple_of(OPERATORS_POLL_MS) {

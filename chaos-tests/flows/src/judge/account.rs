@@ -46,7 +46,7 @@ pub(super) struct Open {
     is_accepted: bool,
     /// Whether a newer request has ended what this one begins.
     is_overtaken: bool,
-    /// Whether a start was accepted while this request was open.
+    /// Whether a start that was accepted before its response can be newer than its maintenance.
     has_seen_start: bool,
     /// Whether its client has stopped waiting, so that it can overtake newer requests.
     pub(super) is_delayed: bool,
@@ -133,12 +133,15 @@ impl Account {
     }
 
     pub(super) fn sent(&mut self, ticket: Ticket, request: Request) {
+        // Every simulated user gives the same reason, so this may only repeat a maintenance.
+        let repeats = request == Request::Protect(Promised::Maintenance)
+            && !self.lacks(Promised::Maintenance);
         if let Request::Protect(promised) = request {
             if !self.holds(promised) {
                 *self.promises.level(promised) = Level::Possible;
             }
             for older in &mut self.open {
-                older.is_older_than[promised as usize] = true;
+                older.is_older_than[promised as usize] |= !repeats;
             }
         }
         self.open.push(Open {
@@ -147,7 +150,7 @@ impl Account {
             is_older_than: Default::default(),
             is_accepted: false,
             is_overtaken: false,
-            has_seen_start: false,
+            has_seen_start: repeats,
             is_delayed: false,
             expires: Unhashed(None),
             is_cancelled: false,

@@ -15,6 +15,8 @@ const REPEAT_WITHIN: Duration = Duration::from_secs(15);
 pub(super) struct Seen {
     pub(super) is_on: bool,
     pub(super) is_wet: bool,
+    /// Whether the node has had the protection for this leak.
+    pub(super) has_shown_leak: bool,
     /// Whether the leak is older than this moment, in which a start can follow its check.
     has_old_leak: bool,
     /// Whether the work has read the detector as dry, and has sent no start since.
@@ -62,6 +64,7 @@ impl Judge {
             } => self.edge(edge, is_commanded),
             Event::Wet(is_wet) => {
                 (self.seen.is_wet, self.seen.has_old_leak) = (is_wet, false);
+                self.seen.has_shown_leak = false;
                 (self.is_at_rest, self.must_be_on) = (false, None);
                 *self.account.promises.level(Promised::Leak) = Level::None;
             }

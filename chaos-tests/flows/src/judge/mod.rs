@@ -214,6 +214,7 @@ impl Judge {
             self.require(!is_owed, Guarantee::ErasureIsDone);
         }
         self.seen.may_install |= shown.is_installing;
+        self.seen.has_shown_leak |= shown.protections.contains(&ProtectionKind::Leak);
         if !shown.is_locked {
             self.seen.end_reboot();
         }
@@ -239,6 +240,7 @@ impl Judge {
     /// Notes the deletion of the node. Only an operator may drop a fence or a lockout by that.
     pub fn node_deleted(&mut self, is_by_operator: bool) {
         let mut old = std::mem::take(&mut self.account.promises);
+        self.seen.has_shown_leak = false;
         for kept in [Promised::Fence, Promised::RebootFence, Promised::Lockout] {
             if !is_by_operator {
                 *self.account.promises.level(kept) = *old.level(kept);
@@ -258,7 +260,7 @@ impl Judge {
         if !self.seen.is_wet {
             *promises.level(Promised::Leak) = Level::None;
         }
-        self.account = Account::default();
+        (self.account, self.seen.has_shown_leak) = (Account::default(), false);
         self.account.promises = promises;
         self.restored_as_off = Some(in_backup.power_state == Some(PowerState::Off));
         // The backup's state is no end of a deployment.
@@ -317,7 +319,9 @@ impl Judge {
     /// Judges a machine for which nothing has changed for longer than power sync needs to act.
     pub fn at_rest(&mut self) {
         let (shown, is_on) = (self.shown.0.clone(), self.seen.is_on);
-        for promised in Promised::ALL {
+        // A leak is stored only when the node's lock is free, and cannot end before that.
+        let has_begun = |one: &Promised| *one != Promised::Leak || self.seen.has_shown_leak;
+        for promised in Vec::from_iter(Promised::ALL.into_iter().filter(has_begun)) {
             let is_shown = |kind| shown.protections.contains(&kind);
             let is_kept =
                 !self.account.holds(promised) || promised.protection().is_none_or(is_shown);

@@ -1,5 +1,5 @@
-//! The sequences of one seed. The seed chooses the options, the machine, and a subset of the events.
-//! A small subset makes rare combinations common (*swarm testing*; Groce and others, 2012).
+//! The sequences of one seed. The seed chooses the options, the machine, and a subset of the
+//! events. A small subset makes rare combinations common (*swarm testing*, ADR 76).
 
 use super::{Defaults, Event, Search, Step};
 use crate::judge::{Excuses, Guarantee};

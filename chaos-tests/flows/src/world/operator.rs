@@ -2,11 +2,12 @@
 //! until it is accepted.
 
 use crate::nodes::instance_info;
-use crate::requests::verb;
+use crate::requests::{power, verb};
 use crate::world::World;
 use baton_model::env::Mono;
 use baton_model::ids::RequestId;
 use baton_model::node::edit::NodeEdit;
+use baton_model::node::power::{Caller, PowerRequest};
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
@@ -166,6 +167,11 @@ impl World {
             }
             let (on, reason) = (false, None);
             self.edit(vec![NodeEdit::Maintenance { on, reason }]);
+            // The maintenance has made the operator's start fail, for which the work still waits.
+            if node.has_power_error() && node.provision_state.is_waiting() {
+                let id = RequestId(format!("again-{}", now.0).into());
+                self.request(id, power(PowerRequest::On, Caller::Operator));
+            }
         }
     }
 }

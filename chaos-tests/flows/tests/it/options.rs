@@ -109,7 +109,8 @@ fn verify_steps_run_by_priority_on_the_interfaces_that_have_them() {
         (verify("redfish", &[("verify_bmc_clock", 0)]), &[], false),
     ] {
         let machine = finished(&scenario).machine;
-        let events = Vec::from_iter(machine.journal().iter().map(|(_, event)| event.clone()));
+        let events = machine.journal().iter().map(|(_, event)| event.clone());
+        let events = Vec::from_iter(events.filter(|event| *event != Event::DryReported));
         let jobs = Vec::from_iter(jobs.iter().map(|job| Event::Job((*job).to_owned())));
         assert_eq!((events, machine.is_clock_set), (jobs, sets_clock));
     }

@@ -11,70 +11,99 @@ use baton_model::node::power::{Caller, PowerRequest};
 use baton_model::node::provision::ProvisionState::Active;
 use std::time::Duration;
 
-type IsLate = fn(&Call) -> bool;
-
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Runs until the first power command or job, and returns the reads of the tasks until then.
-/// `delay` passes between each call for which `is_late` holds and its response.
-fn task_reads(world: &mut World, is_late: IsLate, mut delay: impl FnMut(&mut World)) -> u32 {
-    let mut reads = 0;
-    let is_command = |(_, event): &(_, Event)| matches!(event, Event::Command(..) | Event::Job(_));
-    while !world.machine.journal().iter().any(is_command) {
-        match world.next_point().expect("the command is sent") {
-            Point::Effect(ref effect @ Effect::Call { ref call, .. }) => {
-                reads += u32::from(*call == Call::ReadTasks);
-                let response = world.perform(effect.clone());
-                if is_late(call) {
-                    delay(world);
-                }
-                world.deliver(response);
-            }
-            point => world.pass(point),
-        }
-    }
-    reads
+/// A command, and the call before it whose response is late.
+struct Case {
+    scenario: Scenario,
+    is_command: fn(&Event) -> bool,
+    is_late: fn(&Call) -> bool,
 }
 
-fn cases() -> [(Scenario, IsLate); 3] {
-    let off = power(PowerRequest::Off, Caller::Operator);
-    let job = steps::one("raid.apply_configuration", "redfish", Flow::Service).expect("a scenario");
-    let lists = |call: &Call| *call == Call::ReadTasks;
-    [
-        (scenarios::flow("", Active, off, Active), lists),
-        (job.clone(), lists),
-        (job, |call| matches!(call, Call::PrepareJob(_))),
-    ]
+impl Case {
+    fn all() -> [Self; 3] {
+        let off = power(PowerRequest::Off, Caller::Operator);
+        let job = |is_late| Self {
+            scenario: steps::one("raid.apply_configuration", "redfish", Flow::Service)
+                .expect("a scenario"),
+            is_command: |event| matches!(event, Event::Job(_)),
+            is_late,
+        };
+        let off = Self {
+            scenario: scenarios::flow("", Active, off, Active),
+            is_command: |event| matches!(event, Event::Command(..)),
+            is_late: |call| *call == Call::ReadTasks,
+        };
+        let (lists, prepares) = (
+            job(off.is_late),
+            job(|call| matches!(call, Call::PrepareJob(_))),
+        );
+        [off, lists, prepares]
+    }
+
+    /// Runs until the command. `delay` passes before the response to each late call, from the one
+    /// with the number `first` on. Returns the world, the reads of the tasks, and the late calls.
+    fn run(&self, first: u32, mut delay: impl FnMut(&mut World)) -> (World, u32, u32) {
+        let (mut world, mut reads, mut late) = (World::new(&self.scenario), 0, 0);
+        while !world
+            .machine
+            .journal()
+            .iter()
+            .any(|one| (self.is_command)(&one.1))
+        {
+            match world.next_point().expect("the command is sent") {
+                Point::Effect(ref effect @ Effect::Call { ref call, .. }) => {
+                    reads += u32::from(*call == Call::ReadTasks);
+                    late += u32::from((self.is_late)(call));
+                    let response = world.perform(effect.clone());
+                    if (self.is_late)(call) && late >= first {
+                        delay(&mut world);
+                    }
+                    world.deliver(response);
+                }
+                point => world.pass(point),
+            }
+        }
+        (world, reads, late)
+    }
 }
 
 #[test]
 fn a_stall_repeats_the_read_once_and_a_slow_bmc_never() {
-    for (scenario, is_late) in cases() {
-        let reads = |delay: fn(&mut World)| task_reads(&mut World::new(&scenario), is_late, delay);
-        let usual = reads(|_| {});
-        let slow = reads(|world| {
+    for case in Case::all() {
+        let (_, usual, last) = case.run(0, |_| {});
+        let (_, slow, _) = case.run(last, |world| {
             for _ in 0..12 {
                 world.outage(SECOND);
                 world.deliver(Input::Wake);
             }
         });
-        let stalled = reads(|world| world.outage(12 * SECOND));
-        assert_eq!((slow, stalled), (usual, usual + 1), "{}", scenario.name);
+        let (_, stalled, _) = case.run(last, |world| world.outage(12 * SECOND));
+        assert_eq!(
+            (slow, stalled),
+            (usual, usual + 1),
+            "{}",
+            case.scenario.name
+        );
     }
 }
 
 #[test]
 fn an_update_that_begins_during_a_stall_delays_the_command() {
-    for (scenario, is_late) in cases() {
-        let (mut world, mut is_first) = (World::new(&scenario), true);
-        task_reads(&mut world, is_late, |world| {
+    for case in Case::all() {
+        let ((usual, _, last), mut is_first) = (case.run(0, |_| {}), true);
+        let (mut world, ..) = case.run(last, |world| {
             if std::mem::take(&mut is_first) {
                 world.machine.begin_foreign_update(false);
                 world.outage(12 * SECOND);
             }
         });
         // The update takes 40 s.
-        assert!(world.now.0 >= 40_000, "{}", scenario.name);
+        assert!(
+            world.now >= usual.now + 40 * SECOND,
+            "{}",
+            case.scenario.name
+        );
         assert_eq!(world.finish(), Ok(()));
     }
 }

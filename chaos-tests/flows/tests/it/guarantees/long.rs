@@ -156,7 +156,7 @@ fn an_older_request_fails_in_maintenance_and_a_newer_one_starts_the_machine() {
     let takeover = (Event::Takeover, Some(1));
     for between in [&[][..], &[takeover]] {
         let older = [
-            &[(Event::Hang, None), (reboot, Some(3))],
+            &[(Event::Hang, None), (reboot, Some(2))],
             between,
             &[maintenance],
         ]
@@ -169,6 +169,11 @@ fn an_older_request_fails_in_maintenance_and_a_newer_one_starts_the_machine() {
     }
     let site = search.site_after(&[(Event::PowerLoss, Some(1)), maintenance, (reboot, None)]);
     assert!(site.now.world.machine.is_on());
+    let site = search.site_after(&[maintenance, (reboot, Some(2)), maintenance]);
+    assert!(
+        site.now.world.machine.is_on(),
+        "the same maintenance is no newer one"
+    );
 }
 
 #[test]

@@ -5,22 +5,10 @@
 
 use super::intent::IntentKind;
 use super::protection::Protection;
-use super::record::NodeRecord;
+use super::record::{NodeRecord, RequestPositions};
 use crate::compat::protections::has_older_work;
 use crate::ids::WallMs;
 use crate::machine::{BmcCommand, PowerAction};
-use serde::{Deserialize, Serialize};
-
-/// The log positions of the last accepted requests; 0 for none, or for one below feature level 8.
-/// They are in the node's record, so work keeps its position in a queue, while it is suspended, and
-/// after a takeover. There are two, because a power request can suspend provision work.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct RequestPositions {
-    /// Of a power request.
-    pub power: u64,
-    /// Of a provision request.
-    pub provision: u64,
-}
 
 impl RequestPositions {
     /// Notes an accepted request for this work.
@@ -41,7 +29,9 @@ impl NodeRecord {
         if let Some(write) = ended.and_then(|lock| lock.write.as_ref()) {
             match write.command {
                 BmcCommand::Power(PowerAction::On) => self.last_start = Some(at),
-                BmcCommand::Power(PowerAction::Off) => self.last_start = None,
+                BmcCommand::Power(PowerAction::Off | PowerAction::SoftOff) => {
+                    self.last_start = None
+                }
                 _ => {}
             }
         }

@@ -68,6 +68,12 @@ impl NodeRecord {
     /// Adds a protection, or replaces the one of this kind.
     pub(crate) fn protect(&mut self, kind: ProtectionKind, reason: Option<&str>) {
         let mut all = self.protections().into_owned();
+        // A script that sets the same maintenance again must not fail the requests since the first.
+        let reason = reason.map(clip);
+        let same = all
+            .iter()
+            .find(|one| one.kind == kind && one.reason == reason);
+        let position = same.map_or(0, |one| one.position);
         // A power fault ends by itself, so it must not be the only trace of another maintenance.
         let power_fault = ProtectionKind::Fault(Fault::Power);
         all.retain(|one| one.kind != kind && !(one.kind == power_fault && kind.is_maintenance()));
@@ -75,10 +81,10 @@ impl NodeRecord {
             kind,
             holder: None,
             since: WallMs(0),
-            reason: reason.map(clip),
+            reason,
             first_work: self.next_intent,
             is_for_reboot: false,
-            position: 0,
+            position,
         });
         all.sort_by_key(|one| one.kind);
         self.store_protections(all);
@@ -109,7 +115,10 @@ impl NodeRecord {
     pub(crate) fn sign_protections(&mut self, at: WallMs, position: u64, user: Option<&str>) {
         let all = self.protections.iter_mut().flatten();
         for added in all.filter(|one| one.since == WallMs(0)) {
-            (added.since, added.position, added.holder) = (at, position, user.map(Into::into));
+            (added.since, added.holder) = (at, user.map(Into::into));
+            if added.position == 0 {
+                added.position = position;
+            }
         }
     }
 

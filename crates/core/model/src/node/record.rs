@@ -117,6 +117,17 @@ pub struct Interventions {
     pub protection: u64,
 }
 
+/// The log positions of the last accepted requests; 0 for none, or for one below feature level 8.
+/// They are in the node's record, so work keeps its position in a queue, while it is suspended, and
+/// after a takeover. There are two, because a power request can suspend provision work.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct RequestPositions {
+    /// Of a power request.
+    pub power: u64,
+    /// Of a provision request.
+    pub provision: u64,
+}
+
 /// What baton remembers about the import of a node from Ironic.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Imported {
@@ -258,7 +269,7 @@ pub struct NodeRecord {
     pub last_start: Option<WallMs>,
     /// See [`super::order`].
     #[serde(default, with = "Since::<8>")]
-    pub positions: super::order::RequestPositions,
+    pub positions: RequestPositions,
     /// The disks that an erasure has to find, and the last erasure.
     #[serde(default, with = "Since::<8>")]
     pub disks: Option<Arc<crate::disks::DiskRecord>>,

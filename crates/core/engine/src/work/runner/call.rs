@@ -1,7 +1,7 @@
 //! Makes the calls of a piece of work (an operation that holds a node's lock), polls the power
 //! state, and handles the responses.
 
-use super::send::{START, START_SHOWS_WITHIN, STOP};
+use super::send::{START, START_SHOWS_WITHIN};
 use super::{RETRY_AFTER, Transition, Work, WorkContext, WorkState};
 use crate::interface::CallError;
 use crate::work::{Action, ActionResponse};
@@ -11,7 +11,6 @@ use baton_model::machine::{
     AgentCall, BmcCommand, Call, CallResponse, ErrorClass, PowerReading, ProvisionCall,
 };
 use baton_model::node::power::PowerState;
-use baton_model::node::protection::ProtectionKind::EmergencyStop;
 use std::time::Duration;
 
 /// The delay before the first poll while waiting for a power state.
@@ -106,6 +105,10 @@ impl Poll {
             self.deadline = now + UNOBSERVED_MAX;
         }
         is_unobserved
+    }
+
+    pub(super) fn time_left(self, now: Mono) -> Duration {
+        self.deadline.since(now)
     }
 
     pub(super) const fn limit(self) -> Duration {
@@ -295,17 +298,8 @@ impl Work {
         {
             // A leak can have cut the power again, so the repeated start of a reboot is checked.
             self.is_rebooting = false;
-            let limit = poll.deadline.since(now).max(START_SHOWS_WITHIN);
+            let limit = poll.time_left(now).max(START_SHOWS_WITHIN);
             return self.repeat(START, state, limit, ctx);
-        }
-        let is_running = reading.is_some_and(|reading| !state.is_reached(reading));
-        if self.repeat_stop_at.is_some_and(|at| at <= now)
-            && state == PowerState::Off
-            && is_running
-            && (ctx.is_urgent || ctx.node.is_protected_by(EmergencyStop))
-        {
-            self.repeat_stop_at = None;
-            return self.repeat(STOP, state, poll.deadline.since(now), ctx);
         }
         match result {
             Ok(_) if reading.is_some_and(|reading| state.is_reached(reading)) => {
@@ -346,7 +340,7 @@ impl Work {
     }
 
     /// Sends a power command again, and goes on waiting for `state`.
-    fn repeat(
+    pub(super) fn repeat(
         &mut self,
         command: BmcCommand,
         state: PowerState,

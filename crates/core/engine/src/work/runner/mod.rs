@@ -612,6 +612,15 @@ impl Work {
             WorkState::AwaitingPower { state, poll, last } if poll.is_expired(now) => {
                 self.on_power_timeout(*state, *last, ctx)
             }
+            // The last poll has found the machine running, so the BMC may have dropped the command.
+            WorkState::AwaitingPower {
+                state: PowerState::Off,
+                poll,
+                last: Some(_),
+            } if self.is_stop_overdue(ctx) => {
+                self.repeat_stop_at = None;
+                self.repeat(send::STOP, PowerState::Off, poll.time_left(now), ctx)
+            }
             WorkState::Calling {
                 call, poll, reason, ..
             } if poll.is_expired(now) => {

@@ -19,6 +19,7 @@ use baton_model::node::boot;
 use baton_model::node::edit::Refused;
 use baton_model::node::intent::BmcWrite;
 use baton_model::node::possible_stop;
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::verdict::{Facts, Verdict};
 use std::time::Duration;
@@ -59,9 +60,15 @@ impl Work {
         is_login && self.awaits(ticket)
     }
 
-    /// Lets a power-off that was sent before an emergency be repeated after the next poll.
+    /// Lets a power-off that was sent before an emergency be repeated at once.
     pub(crate) fn hasten_stop(&mut self, now: Mono) {
         self.repeat_stop_at = self.repeat_stop_at.map(|_| now);
+    }
+
+    /// Whether the last command was the power-off of a machine that must stop, and is due again.
+    pub(super) fn is_stop_overdue(&self, ctx: &WorkContext<'_>) -> bool {
+        self.repeat_stop_at.is_some_and(|at| at <= ctx.now())
+            && (ctx.is_urgent || ctx.node.is_protected_by(ProtectionKind::EmergencyStop))
     }
 
     /// Returns why a reboot that waits for its power-off may no longer start the machine. A

@@ -49,7 +49,11 @@ impl Work {
         let is_job = |action: &Action| matches!(action, Action::Send(BmcCommand::Job(_)));
         let matters = matches!(
             self.state,
-            WorkState::Checking { .. } | WorkState::Sent { .. }
+            WorkState::Calling {
+                call: Call::ReadTasks,
+                ..
+            } | WorkState::Checking { .. }
+                | WorkState::Sent { .. }
         ) || self.actions.iter().any(is_job);
         match matters {
             true => now + PROBE_INTERVAL,

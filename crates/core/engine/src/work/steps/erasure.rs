@@ -189,7 +189,7 @@ pub(super) fn finish(view: NodeView<'_>, found: &AgentErasure) -> Result<Vec<Nod
     let needs_all = is_owed(view) && !node.skips_disks();
     if let Some(array) = record.array().filter(|_| needs_all) {
         return Err(format!(
-            "the software RAID {} was not taken apart, so the disks of its members may keep data. Delete the array, for example with the clean step {DELETE_RAID}, and release the machine again",
+            "the software RAID {} was not taken apart, so the disks of its members may keep data. Stop the array and zero the superblocks of its members, or use a ramdisk without RAID steps of your own, and release the machine again",
             array.name
         ));
     }
