@@ -220,7 +220,7 @@ fn netplan_takes_the_network_of_a_plan_unless_that_has_a_warning() {
         cases(inputs).into_iter().step_by(3)
     {
         if let Some(address) = &mut address {
-            address["nameservers"] = json!(["192.0.2.53"]);
+            address["nameservers"] = json!(["192.0.2.53", "2001:db8::53"]);
         }
         let (mut node, id) = (node(), Uuid::from_u128(9));
         node.kept
@@ -250,8 +250,12 @@ fn netplan_takes_the_network_of_a_plan_unless_that_has_a_warning() {
         let mut lines = Vec::from_iter(lines.into_iter().filter(|_| has_group));
         let mut networks = data["networks"].as_array().unwrap().iter();
         if let Some(network) = networks.find(|one| one["id"] == "static") {
-            assert_eq!(network["dns_nameservers"], json!(["192.0.2.53"]));
-            lines.push("DNS=192.0.2.53");
+            let (server, line) = match network["ip_address"].as_str().unwrap().contains(':') {
+                true => ("2001:db8::53", "DNS=2001:db8::53"),
+                false => ("192.0.2.53", "DNS=192.0.2.53"),
+            };
+            assert_eq!(network["dns_nameservers"], json!([server]));
+            lines.push(line);
         }
         let names: Value = cards.map(|(mac, name)| (*mac, name)).collect();
         let case = json!({"names": names, "network_data": data});
