@@ -219,6 +219,14 @@ fn a_stop_outwaits_a_start_that_the_bmc_does_not_show_yet() {
             assert_eq!(search.check(&path).map(drop), Ok(()), "{path:?}");
         }
     }
+    for moment in 1..40 {
+        let path = [
+            (Event::Provision(Verb::Service), Some(moment)),
+            (Event::Takeover, Some(2)),
+            (Event::Named(Action::Fence), None),
+        ];
+        assert_eq!(search.check(&path).map(drop), Ok(()), "{path:?}");
+    }
 }
 
 #[test]

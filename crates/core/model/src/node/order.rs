@@ -3,7 +3,7 @@
 //!
 //! `apply` runs this code, so a change of its rules needs a new feature level.
 
-use super::intent::IntentKind;
+use super::intent::{Intent, IntentKind};
 use super::protection::Protection;
 use super::record::{NodeRecord, RequestPositions};
 use crate::compat::protections::has_older_work;
@@ -22,18 +22,28 @@ impl RequestPositions {
 }
 
 impl NodeRecord {
-    /// Updates `last_start` if the lock of `old` has ended.
+    /// Updates `last_start` if the lock of `old` has ended, or has passed to another conductor.
     pub(crate) fn note_last_start(&mut self, old: &Self, at: WallMs) {
-        let present = self.intent.as_ref().map(|lock| lock.id);
-        let ended = old.intent.as_ref().filter(|lock| Some(lock.id) != present);
-        if let Some(write) = ended.and_then(|lock| lock.write.as_ref()) {
-            match write.command {
-                BmcCommand::Power(PowerAction::On) => self.last_start = Some(at),
-                BmcCommand::Power(PowerAction::Off | PowerAction::SoftOff) => {
-                    self.last_start = None
-                }
-                _ => {}
-            }
+        let tenure = |lock: &Intent| (lock.id, lock.epoch);
+        let present = self.intent.as_deref().map(tenure);
+        let Some(ended) = old
+            .intent
+            .as_deref()
+            .filter(|lock| Some(tenure(lock)) != present)
+        else {
+            return;
+        };
+        match (
+            ended.write.as_ref().map(|write| &write.command),
+            &ended.kind,
+        ) {
+            (Some(BmcCommand::Power(PowerAction::On)), _) => self.last_start = Some(at),
+            // A power request announces these only after it has seen the machine on.
+            (
+                Some(BmcCommand::Power(PowerAction::Off | PowerAction::SoftOff)),
+                IntentKind::Power { .. },
+            ) => self.last_start = None,
+            _ => {}
         }
     }
 }

@@ -263,8 +263,8 @@ pub struct NodeRecord {
     /// Whether the last accepted request for the machine's power was a stop, even a failed one.
     #[serde(default, with = "Since::<8>")]
     pub is_stop_requested: bool,
-    /// When work has ended whose last power command was a start. A BMC can report "off" for some
-    /// seconds after that.
+    /// When work has ended, or was taken over, whose last command was a start. A BMC can report
+    /// "off" for some seconds after that.
     #[serde(default, with = "Since::<8>")]
     pub last_start: Option<WallMs>,
     /// See [`super::order`].
