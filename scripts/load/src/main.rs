@@ -82,7 +82,7 @@ impl Connection {
             .uri(path)
             .header("host", "localhost")
             .header("content-type", "application/json")
-            // For the Keystone of `scripts/fleet/tokens.py`. Without one, it has no effect.
+            // For the Keystone of `scripts/benchmarks/tokens.py`. Without one, it has no effect.
             .header("x-auth-token", "project-0")
             .header("x-openstack-ironic-api-version", "1.99")
             .body(Full::new(Bytes::from(body)))?;
