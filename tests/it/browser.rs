@@ -13,7 +13,7 @@ impl Browser {
         let mut python = Command::new(tools.with_file_name("python3"));
         python.arg(concat!(
             env!("CARGO_MANIFEST_DIR"),
-            "/tests/it/page_shows.py"
+            "/tests/it/dashboard_shows.py"
         ));
         Self(
             python

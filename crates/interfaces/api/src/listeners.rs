@@ -5,7 +5,7 @@
 use crate::admin::compute_metrics::register_notifier_metrics;
 use crate::admin::host_metrics::register_host_metrics;
 use crate::admin::power_metrics::register_power_metrics;
-use crate::admin::{AdminApi, AdminToken, ApiPorts, OnApiPort, page};
+use crate::admin::{AdminApi, AdminToken, ApiPorts, OnApiPort, dashboard};
 use crate::audit::{AuditLog, log_members};
 use crate::bmc_events::BmcEvents;
 use crate::cluster::Cluster;
@@ -180,10 +180,10 @@ async fn handle_on_api_port(
     }
     // The dashboard's files contain no data, and show the form for the login.
     if let Some(name) = path.strip_prefix("/page/") {
-        return page::file(name);
+        return dashboard::file(name);
     }
     match path {
-        "/dashboard" | "/dashboard/" => return page::file("index.html"),
+        "/dashboard" | "/dashboard/" => return dashboard::file("index.html"),
         "/readyz" => *request.uri_mut() = Uri::from_static(HEALTHCHECK),
         _ => {}
     }

@@ -19,6 +19,7 @@ pub(crate) mod compute_metrics;
 mod conductors;
 mod configuration;
 mod corrections;
+pub(crate) mod dashboard;
 mod details;
 mod dry_run;
 mod enroll;
@@ -35,7 +36,6 @@ mod members;
 mod nodes;
 mod openapi;
 mod operations;
-pub(crate) mod page;
 mod peers;
 mod pins;
 pub(crate) mod power_metrics;
@@ -330,8 +330,8 @@ impl AdminApi {
         }
         let (routes, rights) = routes::router();
         let router = Router::new()
-            .route("/", get(async || page::file("index.html")))
-            .route("/page/{file}", get(page::show))
+            .route("/", get(async || dashboard::file("index.html")))
+            .route("/page/{file}", get(dashboard::show))
             .route("/metrics", get(metrics))
             .route("/metrics/machines", get(machine_metrics::scrape))
             .merge(routes)

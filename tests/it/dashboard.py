@@ -1,8 +1,8 @@
-"""The page for operators in a real browser.
+"""The dashboard in a real browser.
 
-Usage: page.py <admin URL> <simulator URL>
+Usage: dashboard.py <admin URL> <simulator URL>
 
-It prints `kill` when the conductor of the page is to die, and reads a line once it has.
+It prints `kill` when the conductor of the dashboard is to die, and reads a line once it has.
 """
 
 import json
@@ -351,7 +351,7 @@ with sync_playwright() as playwright:
     assert json.loads(ask("/v1/nodes/sim-00004"))["power_state"] == "power off"
     assert not wrong, wrong
 
-    # The conductor of the page dies: the page says so, and where the others are.
+    # The conductor of the dashboard dies: the page says so, and where the others are.
     print("kill", flush=True)
     sys.stdin.readline()
     expect(page.locator("#offline")).to_contain_text("conductor-2", timeout=20000)

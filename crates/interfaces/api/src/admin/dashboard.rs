@@ -9,7 +9,7 @@ use axum::response::{IntoResponse as _, Response};
 /// Builds a table of file name, content type and content.
 macro_rules! files {
     ($($name:literal: $kind:literal),+ $(,)?) => {
-        [$(($name, $kind, include_str!(concat!("page/", $name)))),+]
+        [$(($name, $kind, include_str!(concat!("dashboard/", $name)))),+]
     };
 }
 

@@ -1,6 +1,6 @@
 """The dashboard shows the headline of each problem unchanged.
 
-Usage: page_headlines.py <admin URL> <the headlines of `baton status --json`, as a JSON list>
+Usage: dashboard_headlines.py <admin URL> <the headlines of `baton status --json`, as a JSON list>
 """
 
 import json

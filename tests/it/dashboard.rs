@@ -12,7 +12,7 @@ use std::process::{Command, Stdio};
 
 #[test]
 #[ignore = "needs programs"]
-fn the_page_works_in_a_browser() {
+fn the_dashboard_works_in_a_browser() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_timed(Timers::Takeover, 10, data.path(), &[], &[]);
     let fault = r#"{"kind": "broken", "part": "fan"}"#;
@@ -20,7 +20,7 @@ fn the_page_works_in_a_browser() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let tools = on_path(Path::new("keystone-manage")).expect("run scripts/setup");
     let mut browser = Command::new(tools.with_file_name("python3"))
-        .arg(root.join("tests/it/page.py"))
+        .arg(root.join("tests/it/dashboard.py"))
         .arg(format!("http://127.0.0.1:{}", dev.admin(1)))
         .arg(format!("http://127.0.0.1:{}", dev.control()))
         .stdin(Stdio::piped())
@@ -41,7 +41,7 @@ fn the_page_works_in_a_browser() {
 
 #[test]
 #[ignore = "needs programs"]
-fn the_page_has_the_headlines_of_the_status_for_every_cause() {
+fn the_dashboard_has_the_headlines_of_the_status_for_every_cause() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = Dev::start_with(1, data.path(), &["--conductors=1", "--step-delay=50"]);
     // One problem of a conductor, and one of a machine with its error.
@@ -65,7 +65,7 @@ fn the_page_has_the_headlines_of_the_status_for_every_cause() {
         Command::new(tools.with_file_name("python3"))
             .arg(concat!(
                 env!("CARGO_MANIFEST_DIR"),
-                "/tests/it/page_headlines.py"
+                "/tests/it/dashboard_headlines.py"
             ))
             .args([format!("http://127.0.0.1:{}", dev.admin(1)), headlines]),
     );
@@ -75,14 +75,14 @@ fn the_page_has_the_headlines_of_the_status_for_every_cause() {
 #[test]
 #[ignore = "needs programs"]
 fn machines_are_added_and_deployed_in_a_browser_with_a_login() {
-    run_with_a_login("page_site.py", "10");
+    run_with_a_login("dashboard_site.py", "10");
 }
 
 #[test]
 #[ignore = "needs programs"]
 fn each_role_works_on_machines_in_a_browser() {
     // With rare reads, a silent BMC does not become a fault.
-    run_with_a_login("page_users.py", "600");
+    run_with_a_login("dashboard_users.py", "600");
 }
 
 /// Runs a script against a cluster whose second conductor needs a login and has no Nova.

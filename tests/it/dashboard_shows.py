@@ -1,4 +1,4 @@
-"""Waits until the page shows texts in a real browser.
+"""Waits until the dashboard shows texts in a real browser.
 
 Reads lines of a URL, a space and a regular expression, and prints `seen` for each.
 """

@@ -1,6 +1,6 @@
 """Users of each role work on machines in a real browser.
 
-Usage: page_users.py <admin URL with a login> <admin URL without one> <URL of an image> <simulator URL> <API URL>
+Usage: dashboard_users.py <admin URL with a login> <admin URL without one> <URL of an image> <simulator URL> <API URL>
 
 The cluster has four simulated machines, two with IPMI and two with Redfish.
 """

@@ -1,6 +1,6 @@
 """A site is set up in a real browser, on a conductor that needs a login: from a file to deployed machines.
 
-Usage: page_site.py <admin URL with a login> <admin URL without one> <URL of an image> <control URL>
+Usage: dashboard_site.py <admin URL with a login> <admin URL without one> <URL of an image> <control URL>
 
 The cluster has four simulated machines, two with IPMI and two with Redfish. The script deletes their nodes first.
 """
