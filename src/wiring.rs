@@ -229,8 +229,8 @@ impl Process {
         })
     }
 
-    /// Applies reloaded options. `tests/it/live.rs` repeats the three `from(config)` conversions
-    /// below, to check that together they cover every reloadable option.
+    /// Applies reloaded options. `tests/it/installation/live.rs` repeats the three `from(config)`
+    /// conversions below, to check that together they cover every reloadable option.
     pub(crate) fn reload(&self, config: &Config) {
         self.reloaded.send_replace(Arc::new(config.clone()));
         self.conductor.reload(settings(config));

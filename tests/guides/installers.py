@@ -62,7 +62,7 @@ def mac(number: int) -> str:
 
 
 def expect_offer(number: int, client: str, ending: str) -> None:
-    program = [sys.executable, str(REPOSITORY / "tests/it/dhcp_client.py"), mac(number), "0.0.0.0", client]
+    program = [sys.executable, str(REPOSITORY / "tests/it/scripts/dhcp_client.py"), mac(number), "0.0.0.0", client]
     command = ["ip", "netns", "exec", "machine", *program]
     until(f"an offer with {ending}", lambda: subprocess.check_output(command, text=True).strip().endswith(ending), 20)
 

@@ -2,11 +2,16 @@
 
 #![expect(clippy::expect_used, clippy::unwrap_used, reason = "helpers of tests")]
 
+mod asked_for;
+pub(crate) mod browser;
 mod client;
 mod dev;
 mod fixture;
 mod http;
 mod monitor;
+pub(crate) mod namespace;
+mod nodes;
+pub(crate) mod rack;
 mod wait;
 
 pub(crate) use client::{Client, client};
@@ -14,6 +19,7 @@ pub(crate) use dev::Dev;
 pub(crate) use fixture::{Timers, print_log_of_failure, start_conductors};
 pub(crate) use http::{exchange, get, request};
 pub(crate) use monitor::{GRAFANA, Monitor, RULES};
+pub(crate) use nodes::{machine, reaches};
 pub(crate) use wait::{DEADLINE, eventually, eventually_within};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -68,4 +74,11 @@ pub(crate) fn succeeds(command: &mut Command) -> String {
     let (is_success, printed) = outcome(command);
     assert!(is_success, "{command:?}: {printed}");
     printed
+}
+
+/// Replaces the first `from` in a file.
+pub(crate) fn rewrite(file: &Path, from: &str, to: &str) {
+    let text = std::fs::read_to_string(file).expect("readable");
+    assert!(text.contains(from), "{from} is not in {text}");
+    std::fs::write(file, text.replacen(from, to, 1)).expect("writable");
 }

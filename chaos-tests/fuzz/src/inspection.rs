@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 /// The parsers and their tests.
 pub const SOURCES: &[&str] = &[
     "crates/core/model/src/inspection",
-    "tests/it/inspection/hooks.rs",
+    "tests/it/provisioning/inspection/hooks.rs",
 ];
 
 /// Reads the input as a report, or else as the values of an LLDP frame, each after one byte for its
@@ -41,7 +41,10 @@ pub fn check(input: &[u8]) {
 }
 
 fn sample() -> Value {
-    serde_json::from_str(include_str!("../../../tests/it/inspection/report.json")).unwrap()
+    serde_json::from_str(include_str!(
+        "../../../tests/it/provisioning/inspection/report.json"
+    ))
+    .unwrap()
 }
 
 fn inspect(report: &Value) -> Option<Inspected> {
@@ -92,7 +95,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     report["pci_devices"] = json!([{"vendor_id": "10de", "product_id": "1eb8"}]);
     report["data"] = json!([["cpu", "physical", "number", "2"]]);
     report["lldp_raw"] = json!({"eth0": [[1, "04112233aabbcc"], [2, "0561"]]});
-    let mut seeds = files("tests/it/inspection", "json");
+    let mut seeds = files("tests/it/provisioning/inspection", "json");
     seeds.push(report.to_string().into());
     for subtype in 1..8 {
         seeds.push(vec![subtype, 8, subtype, 1, 2, 3, 4, 5, 6, 7]);

@@ -1,7 +1,7 @@
 //! The value that Ironic 39 reads for an option: from which line, under which name, with which
 //! default, and with `$option` references substituted (`oslo_config/cfg.py`).
 //!
-//! `tests/it/ironic_conf.py` compares the tables in this file with Ironic's own options.
+//! `tests/it/scripts/ironic_conf.py` compares the tables in this file with Ironic's own options.
 
 use super::ini::{self, Line};
 use crate::config::Config;

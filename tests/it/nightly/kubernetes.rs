@@ -15,7 +15,7 @@ fn the_manifests_for_kubernetes_are_accepted_and_form_a_cluster() {
     let ended = Command::new("unshare")
         .args(["--net", "--mount-proc", "--pid", "--kill-child"])
         .arg(root.join(".venv/bin/python3"))
-        .arg(root.join("tests/it/kubernetes.py"))
+        .arg(root.join("tests/it/scripts/kubernetes.py"))
         .arg(BATON)
         .arg(dir.path())
         .output()

@@ -15,8 +15,8 @@
     reason = "a test of real processes"
 )]
 
-use crate::namespace::Namespace;
-use crate::rack::Endpoint;
+use crate::support::namespace::Namespace;
+use crate::support::rack::Endpoint;
 use crate::support::{
     BATON, Running, Timers, eventually, eventually_within, exchange, get, outcome, send_signal,
     start_conductors, succeeds,

@@ -16,7 +16,7 @@ impl Client {
     /// Starts a client that connects to this conductor.
     pub(crate) fn start(dev: &Dev, conductor: u8) -> Self {
         let program = on_path(&client()).expect("the client is missing: run scripts/setup");
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/client.py");
+        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/scripts/client.py");
         let mut child = Command::new(program.with_file_name("python3"))
             .arg(script)
             .env("OS_AUTH_TYPE", "none")

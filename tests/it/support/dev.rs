@@ -4,7 +4,7 @@ use super::{
     BATON, Running, Timers, eventually, exchange, get, output_of, print_log_of_failure,
     send_signal, start_conductors,
 };
-use crate::asked_for;
+use crate::support::asked_for;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

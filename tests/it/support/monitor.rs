@@ -4,7 +4,7 @@
 //! those of the newest scrape. Site `b` keeps the first ones, so it could hide the fault.
 
 use super::{Dev, eventually, output_of};
-use crate::rack::{Rack, TOKEN};
+use crate::support::rack::{Rack, TOKEN};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -1,5 +1,5 @@
 //! Reads credentials as OpenStack's clients do: from `clouds.yaml` with `secure.yaml`, or from the
-//! variables that an `openrc` file sets. `tests/it/import/clouds.py` compares with openstacksdk.
+//! variables that an `openrc` file sets. `tests/it/scripts/clouds.py` compares with openstacksdk.
 
 use crate::ClientError;
 use baton_config::sections::Login;

@@ -1,5 +1,5 @@
-//! Tests config drives without a working object store. `tests/it/objects.rs` of the `baton` binary
-//! tests the real object stores.
+//! Tests config drives without a working object store. `tests/it/provisioning/objects.rs` of the
+//! `baton` binary tests the real object stores.
 
 use super::rig::{FixedClock, node};
 use baton_config::Config;

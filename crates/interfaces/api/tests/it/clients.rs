@@ -84,7 +84,8 @@ struct Client(Mutex<(ChildStdin, Lines<BufReader<ChildStdout>>)>);
 
 impl Client {
     fn start(endpoint: &str) -> Self {
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/it/client.py");
+        let script =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/it/scripts/client.py");
         let mut child = Command::new(program("baremetal").with_file_name("python"))
             .arg(script)
             .env("OS_AUTH_TYPE", "none")
