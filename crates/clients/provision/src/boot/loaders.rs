@@ -218,14 +218,15 @@ fn esp(first: &'static str, grub: &str, shim: Option<&str>) -> Option<Esp> {
     fat::write(&root).map(|bytes| Esp::Read(bytes.into()))
 }
 
-/// A renewed file counts only if it has a CA. The first one has only to be readable, because the
-/// agent knows more forms than rustls.
+/// A renewed file counts only if it is whole and has a CA. The first one has only to be readable,
+/// because the agent knows more forms than rustls.
 fn watch_agent_ca(path: &Path) -> Result<Arc<Reloading<Bytes>>, String> {
     const OPTION: &str = "[agent]api_ca_file";
     read(OPTION, path)?;
     let (own, has_started) = (path.to_owned(), OnceLock::new());
     let load = move || {
         if has_started.set(()).is_err() {
+            tls::certificates(&own)?;
             tls::authorities(&own)?;
         }
         read(OPTION, &own).map_err(|error| CertificateError::unusable(&own, error))
@@ -263,5 +264,27 @@ mod tests {
         assert!(is_refused(&config, Some("aarch64")) && !is_refused(&config, None));
         config.conductor.bootloader = Some("http://192.0.2.1/arm.img".into());
         assert!(!is_refused(&config, Some("aarch64")));
+    }
+
+    #[test]
+    fn the_agent_gets_a_renewed_authority_once_its_file_is_whole() {
+        let pem = || rcgen::generate_simple_self_signed([]).unwrap().cert.pem();
+        let (dir, old, new) = (tempfile::tempdir().unwrap(), pem(), pem());
+        let [whole, half] = ["whole", "half"].map(|name| dir.path().join(name));
+        let [of_half, of_whole] = [&half, &whole].map(|file| {
+            fs::write(file, &old).unwrap();
+            watch_agent_ca(file).unwrap()
+        });
+        fs::write(&half, format!("{new}{}", &old[..100])).unwrap();
+        // After the second renewal, the other file has surely been read.
+        for text in [new, pem()] {
+            fs::write(&whole, &text).unwrap();
+            let is_renewed = (0..200).any(|_| {
+                std::thread::sleep(std::time::Duration::from_millis(100));
+                of_whole.current() == text
+            });
+            assert!(is_renewed);
+        }
+        assert_eq!(of_half.current(), old);
     }
 }

@@ -38,7 +38,8 @@ async fn a_renewed_file_counts_and_a_broken_one_leaves_the_old_one_in_effect() {
     let resolver = tls::client_certificate(&own, &own).unwrap();
     assert!(trusts(&of_ca, &old).await && !trusts(&of_ca, &new).await);
 
-    fs::write(&broken, "half a file").unwrap();
+    // A bundle whose second certificate is not written yet.
+    fs::write(&broken, new.cert.pem() + &old.cert.pem()[..100]).unwrap();
     for file in [&ca, &own] {
         fs::write(file, pair(&new)).unwrap();
     }
