@@ -1,11 +1,13 @@
 //! [`Client`]: one request to the Bare Metal API, repeated as openstacksdk and Nova repeat it.
 
-use crate::flows::FlowMachine;
+use crate::flows::{Ending, FlowMachine};
 use crate::operations::{self, Action};
 use crate::world::World;
 use crate::world::admin::Response;
+use baton_flows::judge::{Request, Sender, Ticket};
 use baton_flows::machine::Event;
 use baton_model::ids::NodeId;
+use baton_model::node::power::PowerRequest;
 use baton_model::node::provision::ProvisionState::{Active, Available, Manageable};
 use hyper::StatusCode;
 use serde_json::{Value, json};
@@ -38,6 +40,16 @@ impl Work {
         }
     }
 
+    /// Returns what the request means to the judge of the guarantees.
+    fn meaning(self) -> Request {
+        match self {
+            Self::Reboot => Request::power(PowerRequest::Reboot, Sender::Operator),
+            _ => Request::Provision {
+                gives_up_system: self == Self::Rebuild,
+            },
+        }
+    }
+
     /// Returns how often the machine has seen this work.
     pub(super) fn count(self, machine: &FlowMachine) -> usize {
         let events = machine.events.iter();
@@ -62,7 +74,7 @@ pub(super) struct Client {
     /// The longest wait for a response.
     pub(super) waited_ms: u64,
     attempts: u64,
-    response: Option<Response>,
+    response: Option<(Ticket, Response)>,
 }
 
 impl Client {
@@ -90,9 +102,15 @@ impl Client {
     }
 
     pub(super) fn tick(&mut self, world: &World) {
-        if let Some(response) = self.response.take_if(|one| one.has_ended()) {
+        if let Some((ticket, response)) = self.response.take_if(|one| one.1.has_ended()) {
             self.waited_ms = self.waited_ms.max(world.now() - self.at);
             let status = response.status().unwrap_or(StatusCode::SERVICE_UNAVAILABLE);
+            let ending = match status.is_success() {
+                true => Ending::Succeeded,
+                false if status.is_client_error() => Ending::Refused,
+                false => Ending::Failed,
+            };
+            world.fleet().with(self.node, |one| one.end(ticket, ending));
             if matches!(status.as_u16(), 409 | 503) && self.attempts < ATTEMPTS_MAX {
                 self.at = world.now() + RETRY_MS;
             } else {
@@ -105,7 +123,9 @@ impl Client {
             let host = turn % world.hosts().len() as u64 + 1;
             let (kind, body) = self.work.request();
             let line = format!("PUT /v1/nodes/{}/states/{kind}", self.node);
-            self.response = Some(world.http(host, &line, &body));
+            let meaning = self.work.meaning();
+            let ticket = world.fleet().with(self.node, |one| one.send(meaning));
+            self.response = Some((ticket, world.http(host, &line, &body)));
         }
     }
 

@@ -45,11 +45,11 @@ macro_rules! table {
 
 table! {
     test            file          action         "nothing    stop       instance    maintenance protection  deletion    broken lock  lost client    lost conductor"
-    on              "power"       On             "done/done  skip/skip  done/skip   done/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
+    on              "power"       On             "done/done  skip/skip  done/skip   skip/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
     off             "power"       Off            "done/done  done/done  done/skip   done/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
-    reboot          "power"       Reboot         "done/done  skip/skip  done*/skip  done/skip   done/skip   done*/skip  skip/done*   (done)/(skip)  (done)/(skip)"
+    reboot          "power"       Reboot         "done/done  skip/skip  done/skip   skip/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
     soft_off        "power"       SoftOff        "done/done  done/done  done/skip   done/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
-    soft_reboot     "power"       SoftReboot     "done/done  skip/skip  done*/skip  done/skip   done/skip   done*/skip  skip/done*   (done)/(skip)  (done)/(skip)"
+    soft_reboot     "power"       SoftReboot     "done/done  skip/skip  done/skip   skip/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
     emergency       "emergency"   Emergency      "done/done  done/done  done/done   done/done   done/done   gone/gone   late/late    (done)/(done)  (done)/(done)"
     fence           "fence"       Fence          "done/done  done/done  done/done   done/done   done/done   gone/gone   late/late    (done)/(done)  (done)/(done)"
     lockout         "fence"       Lockout        "done/done  done/done  done/done   done/done   done/done   gone/gone   late/late    (done)/(done)  (done)/(done)"
@@ -354,7 +354,6 @@ fn check(action: Action, expected: &str) {
 /// runner's check of the precondition and the arrival of its request.
 fn race_with_stops(plant: Plant) -> Vec<Violation> {
     let world = &mut cluster(plant);
-    let mut stops = Vec::new();
     for delay_ms in (0..2 * RUNNER_DELAY_MS).step_by(15) {
         let mut operation =
             Operation::new(world, Action::On, &[Manageable]).expect("a new machine");
@@ -363,11 +362,10 @@ fn race_with_stops(plant: Plant) -> Vec<Violation> {
         assert!(world.wait(LIMIT_MS, 1, |_| operation.is_confirmed()));
         world.wait(delay_ms, 1, |_| false);
         let mut stop = Interference::Stop.attempt(world, LEADER, operation.nodes[0].id);
-        stop.poll(world);
-        stops.push(stop);
+        // The judge holds baton to a stop from its response on.
+        assert!(world.wait(LIMIT_MS, 1, |world| stop.poll(world) == Some(true)));
+        wait_until_quiet(world);
     }
-    wait_until_quiet(world);
-    assert!(stops.iter_mut().all(|stop| stop.poll(world) == Some(true)));
     invariants::check_machines(world)
 }
 
