@@ -8,6 +8,7 @@ mod disk;
 mod finding;
 mod first_boot;
 mod fit;
+mod hints;
 mod keep_data;
 mod links;
 mod network;

@@ -1,10 +1,10 @@
 //! The disk of a plan: the one that the agent will write the image to, by the last inspection.
 
 use super::finding::Finding;
+use super::hints::{hints_name_array, hints_of, hints_of_instance};
 use super::raid::{has_software_root, volumes};
 use baton_model::disks::{NoSystemDisk, find_system_disk};
-use baton_model::hardware::root_device::choice::{Choice, Hints, choose, hints_in, impossible};
-use baton_model::node::provision::ProvisionState;
+use baton_model::hardware::root_device::choice::{Choice, Hints, choose, impossible};
 use baton_model::node::record::NodeRecord;
 use baton_model::text::one_line;
 use serde_json::{Value, json};
@@ -191,29 +191,9 @@ impl RootDisk {
     }
 }
 
-fn hints_of(node: &NodeRecord) -> Option<Hints> {
-    // An undeployment clears `instance_info`.
-    let is_cleared = node.has_instance() && node.provision_state != ProvisionState::DeployFailed;
-    let instance_info = if is_cleared {
-        Hints::new()
-    } else {
-        node.instance_info.summary_map()
-    };
-    hints_in(&instance_info, &node.properties.to_map())
-}
-
-fn hints_of_instance(node: &NodeRecord) -> Option<Hints> {
-    hints_in(&node.instance_info.summary_map(), &node.properties.to_map())
-}
-
 /// Whether the agent has to choose between an existing software RAID and other disks by itself.
 fn may_miss_root_volume(node: &NodeRecord) -> bool {
-    let names_array = |hints: Hints| {
-        hints
-            .get("name")
-            .is_some_and(|name| text(name).contains("/dev/md"))
-    };
-    has_software_root(&volumes(&node.raid_config)) && !hints_of(node).is_some_and(names_array)
+    has_software_root(&volumes(&node.raid_config)) && !hints_name_array(node)
 }
 
 fn has_broken_wwn(hints: &Hints) -> bool {

@@ -1,5 +1,6 @@
 //! Creates the RAID volumes of `target_raid_config` in a deployment, before the image is written.
 
+use super::hints::hints_name_array;
 use baton_model::disks::{Effect, Fate};
 use baton_model::hardware::{Provided, RaidInterface};
 use baton_model::json::Json;
@@ -56,7 +57,8 @@ pub(super) fn has_software_root(volumes: &[Value]) -> bool {
 
 /// Returns the volumes that `--raid` creates: those that the operator wants, unless the machine has
 /// volumes of these levels. The agent knows the root volume of a software RAID only in the boot
-/// that has created it. So such a RAID is created again, if that destroys no further data.
+/// that has created it. So unless a hint names it, such a RAID is created again, if that destroys
+/// no further data.
 pub(super) fn wanted(node: &NodeRecord, arrays: Arrays) -> Option<Vec<Value>> {
     let (wanted, made) = (
         volumes(&node.target_raid_config),
@@ -68,6 +70,7 @@ pub(super) fn wanted(node: &NodeRecord, arrays: Arrays) -> Option<Vec<Value>> {
     let is_renewed = has_software_root(&wanted)
         && wanted.iter().all(|one| one["controller"] == "software")
         && (arrays == Arrays::Erased || wanted.len().max(made.len()) == 1)
+        && !hints_name_array(node)
         && !node.skips_disks()
         && steps(node, &wanted).is_ok();
     (is_due || is_renewed).then_some(wanted)

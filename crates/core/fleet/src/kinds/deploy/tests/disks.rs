@@ -263,6 +263,24 @@ fn an_image_that_does_not_fit_the_inspected_disk_gets_a_warning() {
     }
 }
 
+/// Creating it again would delete the arrays that a user has made.
+#[test]
+fn a_software_raid_that_a_hint_names_is_not_created_again() {
+    let root = json!({"raid_level": "1", "size_gb": 500, "controller": "software", "is_root_volume": true});
+    let (mut node, config) = (node(), to_json(&json!({"logical_disks": [root]})));
+    node.interfaces.raid = RaidInterface::Agent;
+    (node.target_raid_config, node.raid_config) = (config.clone(), config);
+    let wanted = Deployment {
+        raid: true,
+        ..Deployment::default()
+    };
+    for (hints, is_created) in [(json!({}), true), (json!({"name": "/dev/md0"}), false)] {
+        node.properties = to_json(&json!({"root_device": hints}));
+        let plan = Plan::new(&ClusterState::default(), &node, &wanted, Arrays::Kept);
+        assert_eq!(plan.arguments.contains_key("deploy_steps"), is_created);
+    }
+}
+
 #[test]
 #[ignore = "needs programs"]
 fn each_of_two_deployments_writes_the_root_volume_or_warns() {
