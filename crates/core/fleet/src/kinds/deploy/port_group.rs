@@ -35,8 +35,9 @@ pub(super) fn links(state: &ClusterState, node: &NodeRecord, mac: &str) -> Optio
         "ethernet_mac_address": group["address"].as_str().unwrap_or(mac),
     });
     for (key, value) in group["properties"].as_object().into_iter().flatten() {
-        // netplan would refuse the whole network for the first two, and the group has its own mode.
-        if ["bond-primary", "bond-arp-ip-target", "bond-mode"].contains(&key.as_str()) {
+        // netplan would refuse the whole network for a primary or an ARP target. The other options
+        // of ARP monitoring need that target, and the group has its own mode.
+        if ["bond-primary", "bond-mode"].contains(&key.as_str()) || key.starts_with("bond-arp-") {
             continue;
         }
         let key = key.replace('-', "_");

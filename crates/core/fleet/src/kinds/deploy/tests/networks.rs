@@ -189,6 +189,11 @@ fn port_group() -> impl Strategy<Value = (Value, [&'static str; 2], bool)> {
             json!({"bond-primary": "eth0", "bond-mode": "broadcast"}),
             "MIIMonitorSec=100ms",
         ),
+        // Would be refused if it were written.
+        (
+            json!({"bond-arp-interval": "never", "bond-arp-ip-target": "192.0.2.1"}),
+            "MIIMonitorSec=100ms",
+        ),
     ]);
     (modes, properties).prop_map(|((mode, of_mode), (properties, of_properties))| {
         let lines = [of_mode, of_properties];
