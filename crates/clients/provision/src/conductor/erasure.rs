@@ -1,7 +1,7 @@
 //! What the deploy agent is told and asked around an erasure.
 
 use super::Inner;
-use crate::agent::{Agent, Command, CommandFailure, NodeDocument};
+use crate::agent::{Agent, Command, CommandFailure, CommandReport, NodeDocument};
 use baton_model::disks::{self, AgentErasure};
 use baton_model::json::Json;
 use baton_model::machine::{Inventory, ProvisionError};
@@ -35,15 +35,25 @@ pub(super) fn with_advice(failure: &CommandFailure) -> String {
     )
 }
 
+/// Returns the inventory that the agent has finished since its last step. With many disks, that
+/// can take longer than the timeout of the call.
+fn late_inventory(commands: &[CommandReport]) -> Option<&CommandReport> {
+    commands.last().filter(|last| last.inventory().is_some())
+}
+
 impl Inner {
     /// Returns what the agent reports about the erasure that has ended with `result`.
     pub(super) async fn erasure(
         &self,
         node: &NodeRecord,
         agent: &Agent,
+        commands: &[CommandReport],
         result: &Value,
     ) -> Result<Box<AgentErasure>, ProvisionError> {
-        let report = self.client.run(agent, &Command::GetHardwareInfo).await;
+        let report = match late_inventory(commands) {
+            Some(last) => Ok(last.clone()),
+            None => self.client.run(agent, &Command::GetHardwareInfo).await,
+        };
         let found = match report.map_err(ProvisionError::from) {
             // The call is retried, because an owed erasure has to count the disks.
             Err(error) if !error.is_final && node.is_protected_by(ProtectionKind::Erasure) => {
@@ -68,5 +78,25 @@ impl Inner {
             inspected: disks::counted(node, &inspected),
             options: options.as_object().map_or(Json::EMPTY, Json::from_map),
         }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::agent::CommandState::Succeeded;
+
+    #[test]
+    fn only_an_inventory_after_the_erasure_is_used() {
+        let done = |name: &str, result| CommandReport {
+            id: "1".into(),
+            name: name.into(),
+            state: Succeeded(result),
+        };
+        let inventory = done("get_hardware_info", json!({"interfaces": [], "disks": []}));
+        let erasure = done("execute_clean_step", json!({"clean_result": {}}));
+        let commands = [inventory.clone(), erasure, inventory];
+        assert_eq!(late_inventory(&commands[..2]), None);
+        assert_eq!(late_inventory(&commands), commands.last());
     }
 }

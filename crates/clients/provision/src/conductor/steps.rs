@@ -348,7 +348,9 @@ impl Inner {
                 let has_installed = [WRITE_IMAGE, INSTALL_CONTAINER].contains(&&*name)
                     && self.records.state.read().has(Feature::Reinstallations);
                 let done = match has_erased {
-                    true => CallResponse::Erased(self.erasure(node, &agent, result).await?),
+                    true => {
+                        CallResponse::Erased(self.erasure(node, &agent, &commands, result).await?)
+                    }
                     false if has_installed => CallResponse::Installed(
                         self.written_disk(node, &agent, &commands, result).await,
                     ),

@@ -24,7 +24,7 @@ pub(super) fn entries(inventory: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// Returns the machine's own disks, each once although it may have several paths.
-fn own(inventory: &Value) -> impl Iterator<Item = &Value> {
+pub(super) fn own(inventory: &Value) -> impl Iterator<Item = &Value> {
     let mut seen = BTreeSet::new();
     entries(inventory).filter(move |entry| {
         let text = |key: &str| entry[key].as_str().unwrap_or_default().to_owned();

@@ -6,6 +6,7 @@ mod effect;
 mod erasure;
 mod node;
 mod record;
+mod software_raid;
 mod steps;
 mod system;
 #[cfg(test)]
@@ -14,5 +15,6 @@ mod tests;
 pub use count::{Missing, counted, missing};
 pub use effect::Effect;
 pub use record::{AgentErasure, Disk, DiskRecord, ERASE_STEP, ErasureRecord, Fate, SystemDisk};
+pub use software_raid::{is_software_raid, software_raid};
 pub use steps::CleaningSteps;
 pub use system::{NoSystemDisk, SAME_DISK, find_system_disk};

@@ -113,10 +113,6 @@ fn an_owed_erasure_takes_a_software_raid_apart_and_creates_it_again_despite_a_ta
 fn only_an_owed_erasure_without_skipped_disks_takes_a_raid_apart() {
     let mut world = World::with_disks(software_raid);
     assert_eq!(world.work(Verb::Delete, None), [METADATA, ERASE]);
-    let mut world = World::with_disks(software_raid);
-    world.agent.has_own_raid_steps = true;
-    world.owe_erasure();
-    assert_eq!(world.work(Verb::Delete, None), [METADATA, ERASE]);
     let mut world = World::with_disks(|node| {
         node.properties = object(json!({"skip_block_devices": [{"serial": "B"}]}));
     });
@@ -124,6 +120,22 @@ fn only_an_owed_erasure_without_skipped_disks_takes_a_raid_apart() {
     assert_eq!(world.work(Verb::Delete, None), [METADATA, ERASE]);
     assert_eq!(world.state(), ProvisionState::Available);
     assert_eq!(world.rows_with("member of a software RAID"), 1);
+}
+
+#[test]
+fn the_raid_steps_of_a_site_run_only_if_they_have_made_software_raid() {
+    for (controller, expected) in [
+        (Some("software"), &[METADATA, DELETE, ERASE, CREATE][..]),
+        (Some("c0"), &[METADATA, ERASE]),
+        (None, &[METADATA, ERASE]),
+    ] {
+        let volumes = Vec::from_iter(controller.map(|id| json!({"controller": id})));
+        let config = object(json!({"logical_disks": volumes}));
+        let mut world = World::with_disks(|node| node.raid_config = config);
+        world.agent.has_own_raid_steps = true;
+        world.owe_erasure();
+        assert_eq!(world.work(Verb::Delete, None), expected);
+    }
 }
 
 #[test]
@@ -202,7 +214,7 @@ fn a_missing_disk_is_only_noted_in_an_ordinary_cleaning_which_lowers_no_count() 
     }
 }
 
-/// A site's own RAID steps are not run, and the agent's own ones can leave an array.
+/// Any RAID steps can leave an array.
 #[test]
 fn an_erasure_stays_owed_if_a_software_raid_is_left() {
     for (has_own_raid_steps, skips_disks) in [(true, false), (false, false), (false, true)] {

@@ -10,7 +10,7 @@ use baton_model::machine::{AgentSteps, Flow};
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{IN_BAND, Progress, RAID_TARGET, name, name_of};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 const DELETE_RAID: &str = "raid.delete_configuration";
 const CREATE_RAID: &str = "raid.create_configuration";
@@ -66,11 +66,12 @@ pub(in crate::work) fn with_raid_steps(
         Some(step)
     };
     // The agent would also wipe the arrays on skipped disks. A site's own step could delete the
-    // volumes of a controller, which nobody would erase then.
+    // volumes of a controller, which nobody would erase then, unless it has made software RAID. A
+    // site's hardware manager also has the steps that it inherits.
     let may_delete = is_owed(view)
         && view.context.has(Feature::ErasureRecords)
         && !node.skips_disks()
-        && !found.has_own_raid_steps;
+        && (!found.has_own_raid_steps || disks::is_software_raid(&node.raid_config));
     match rest.iter().position(|step| name(step) == ERASE_STEP) {
         Some(erase) if may_delete => {
             let priority = rest[erase]
@@ -90,9 +91,8 @@ pub(in crate::work) fn with_raid_steps(
                 (Some(last), None) if last == CREATE_RAID => &node.target_raid_config,
                 _ => &Json::EMPTY,
             };
-            if let Some((target, mut create)) =
-                software_raid(config).zip(added(CREATE_RAID, &priority))
-            {
+            let target = disks::software_raid(node, config, &found.inventory.to_map().into());
+            if let Some((target, mut create)) = target.zip(added(CREATE_RAID, &priority)) {
                 create[RAID_TARGET] = target;
                 rest.insert(erase + 1, create);
             }
@@ -122,14 +122,6 @@ pub(in crate::work) fn ends_with_running_step(node: &NodeRecord) -> bool {
             ERASE_STEP => !progress.next().is_some_and(|(_, next)| is_added(next)),
             name => name == CREATE_RAID && is_added(step),
         })
-}
-
-fn software_raid(config: &Json) -> Option<Value> {
-    let Value::Array(mut volumes) = config.to_map().remove("logical_disks")? else {
-        return None;
-    };
-    volumes.retain(|volume| volume["controller"] == "software");
-    (!volumes.is_empty()).then(|| json!({"logical_disks": volumes}))
 }
 
 /// Returns the change that stores the disks of an agent's inventory, at an inspection or a
