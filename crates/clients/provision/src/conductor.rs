@@ -449,7 +449,7 @@ impl Inner {
             },
         };
         if is_container {
-            self.install_arguments(node).await?;
+            self.install_arguments(node, false).await?;
         }
         let attempt = self.records.attempt(node);
         let drive = attempt.map_err(ProvisionError::permanent)?.config_drive;

@@ -104,6 +104,12 @@ impl<'a> StepDecision<'a> {
     }
 }
 
+/// Whether the next run of the step at position `number` is its last one.
+fn is_last_try(commands: &[CommandReport], number: u32) -> bool {
+    let steps = commands.iter().filter(|one| is_step(one));
+    tries(steps, number as usize).is_some_and(|all| all.len() + 1 >= TRIES_MAX)
+}
+
 /// Returns the runs of the step at position `number`. The first `number` successful commands in
 /// `steps` complete the earlier steps. The commands after them, up to and including the next
 /// success, are the runs of this step. Returns `None` if fewer than `number` commands have
@@ -300,9 +306,10 @@ impl Inner {
                     self.name_system_disk(node, &agent, &commands, &mut document)
                         .await?;
                 }
+                let is_last = is_last_try(&commands, number);
                 let step = match (&*name, &node.interfaces.deploy) {
                     (WRITE_IMAGE, deploy) if *deploy != DeployInterface::CustomAgent => {
-                        let Some(arguments) = self.write_arguments(node).await? else {
+                        let Some(arguments) = self.write_arguments(node, is_last).await? else {
                             return Ok(CallResponse::Container);
                         };
                         with_arguments(&step, &arguments)
@@ -310,7 +317,7 @@ impl Inner {
                     (INSTALL_CONTAINER, DeployInterface::Bootc | DeployInterface::Autodetect)
                         if !has_image_source(&step) =>
                     {
-                        with_arguments(&step, &self.install_arguments(node).await?)
+                        with_arguments(&step, &self.install_arguments(node, is_last).await?)
                     }
                     _ if flow == Flow::Deploy => {
                         add_config_drive(&mut document, node)
@@ -398,6 +405,18 @@ impl Inner {
         Ok(exists.then(|| format!("{url}{}", Files::path(&attempt, item, image)).into()))
     }
 
+    fn config_drive_url(
+        &self,
+        node: &NodeRecord,
+        is_last_try: bool,
+    ) -> Result<Option<Box<str>>, ProvisionError> {
+        let url = self.url_for_agent(node, Item::ConfigDrive, None)?;
+        Ok(match url {
+            Some(url) if is_last_try => Some(format!("{url}?{}", Files::LAST_TRY).into()),
+            url => url,
+        })
+    }
+
     /// Checks the image of a node, and fetches it if a conductor serves it. Returns `None` for a
     /// container that `autodetect` leaves to `bootc`.
     pub(super) async fn find_image(
@@ -420,7 +439,11 @@ impl Inner {
 
     /// Returns the arguments of the step `deploy.write_image`, once the image is ready; `None` like
     /// [`Self::find_image`].
-    async fn write_arguments(&self, node: &NodeRecord) -> Result<Option<Json>, ProvisionError> {
+    async fn write_arguments(
+        &self,
+        node: &NodeRecord,
+        is_last_try: bool,
+    ) -> Result<Option<Json>, ProvisionError> {
         let image = match self.find_image(node).await? {
             None => return Ok(None),
             Some(DiskImage::Direct(image)) => image,
@@ -433,7 +456,7 @@ impl Inner {
         let write = WriteImage {
             id: node.id.to_string().into(),
             image,
-            config_drive: self.url_for_agent(node, Item::ConfigDrive, None)?,
+            config_drive: self.config_drive_url(node, is_last_try)?,
         };
         Ok(Some(write.args(&node.id.to_string())))
     }
@@ -442,6 +465,7 @@ impl Inner {
     pub(super) async fn install_arguments(
         &self,
         node: &NodeRecord,
+        is_last_try: bool,
     ) -> Result<Json, ProvisionError> {
         if !authors::may_run_container(node) {
             return Err(ProvisionError::permanent(
@@ -460,7 +484,7 @@ impl Inner {
         let install = InstallContainer {
             source: source.trim().into(),
             login: login.map_err(ProvisionError::permanent)?,
-            config_drive: self.url_for_agent(node, Item::ConfigDrive, None)?,
+            config_drive: self.config_drive_url(node, is_last_try)?,
         };
         Ok(install.args())
     }
@@ -715,6 +739,17 @@ mod tests {
             StepDecision::of(&other, 0, WRITE_IMAGE),
             StepDecision::Report(&other[0])
         );
+    }
+
+    #[test]
+    fn the_last_try_is_the_one_that_is_not_repeated() {
+        let mut commands = vec![done()];
+        for _ in 0..TRIES_MAX {
+            let is_last = is_last_try(&commands, 1);
+            commands.push(failed(DOWNLOAD_ERRORS[0]));
+            let is_repeated = StepDecision::of(&commands, 1, WRITE_IMAGE) == StepDecision::Begin;
+            assert_ne!(is_last, is_repeated);
+        }
     }
 
     #[test]

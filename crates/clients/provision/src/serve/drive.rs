@@ -31,8 +31,7 @@ async fn blocking<T: Send + 'static>(
         .map_err(broken)
 }
 
-/// Returns the network data that `request` gets. Most networks have DHCP, so a Neutron that is down
-/// fails no deployment here. The error says why there is no data after `limit`.
+/// Returns the network data that `request` gets. The error says why there is none after `limit`.
 async fn ask_neutron<'a>(
     limit: Duration,
     request: impl Fn() -> Option<NetworkData<'a>>,
@@ -51,13 +50,23 @@ async fn ask_neutron<'a>(
 }
 
 impl Files {
-    /// Returns the network data of the node's VIFs.
-    async fn network_data(&self, node: NodeId) -> Option<Value> {
-        let data = ask_neutron(NEUTRON_WAIT, || self.attempts.network_data(node)).await;
-        data.unwrap_or_else(|error| {
-            tracing::warn!(%node, %error, "the config drive gets no network data, so the instance needs DHCP");
-            None
-        })
+    /// The query of a config drive's URL if its step would not be repeated after a refusal.
+    pub const LAST_TRY: &str = "last-try";
+
+    /// Returns the network data of the node's VIFs. Most networks have DHCP, so a Neutron that
+    /// stays down fails no deployment.
+    async fn network_data(
+        &self,
+        node: NodeId,
+        is_last_try: bool,
+    ) -> Result<Option<Value>, Refusal> {
+        match ask_neutron(NEUTRON_WAIT, || self.attempts.network_data(node)).await {
+            Err(error) if is_last_try => {
+                tracing::warn!(%node, %error, "the config drive gets no network data, so the instance needs DHCP");
+                Ok(None)
+            }
+            data => data.map_err(broken),
+        }
     }
 
     /// Returns the parameters of a boot medium. Unless the node has `network_data`, the agent gets
@@ -78,7 +87,11 @@ impl Files {
     }
 
     /// Returns the config drive in the agent's format.
-    pub(super) async fn config_drive(&self, attempt: &Attempt) -> Result<Option<Bytes>, Refusal> {
+    pub(super) async fn config_drive(
+        &self,
+        attempt: &Attempt,
+        is_last_try: bool,
+    ) -> Result<Option<Bytes>, Refusal> {
         let mut drive = match attempt.config_drive.clone() {
             None => return Ok(None),
             Some(ConfigDrive::Address(address)) => {
@@ -93,7 +106,7 @@ impl Files {
         let given = drive.clone();
         if self.attempts.network_data(attempt.node).is_some()
             && blocking(move || Ok(given.lacks_network_data())).await?
-            && let Some(data) = self.network_data(attempt.node).await
+            && let Some(data) = self.network_data(attempt.node, is_last_try).await?
         {
             drive = blocking(move || drive.with_network_data(&data)).await?;
         }

@@ -275,10 +275,12 @@ impl Files {
             counted = Some(Arc::clone(&self.ramdisks));
         }
         let accepts_gzip = accepts_gzip(request.headers());
-        let file = match self.file(node, key, name, accepts_gzip).await {
+        let is_last_try = request.uri().query() == Some(Self::LAST_TRY);
+        let find = || self.file(node, key, name, accepts_gzip, is_last_try);
+        let file = match find().await {
             Err(Refusal(StatusCode::NOT_FOUND, _)) => {
                 self.attempts.catch_up().await;
-                self.file(node, key, name, accepts_gzip).await
+                find().await
             }
             found => found,
         };
@@ -320,6 +322,7 @@ impl Files {
         key: &str,
         name: &[&str],
         accepts_gzip: bool,
+        is_last_try: bool,
     ) -> Result<Sendable, Refusal> {
         if let ["firmware", ..] = name {
             let (source, file) = self.attempts.firmware(node, key).ok_or_else(gone)?;
@@ -344,7 +347,10 @@ impl Files {
                 stored(Item::Ramdisk, file, accepts_gzip)
             }
             (["config-drive"], _) if is_agent => {
-                let text = self.config_drive(&attempt).await?.ok_or_else(gone)?;
+                let text = self
+                    .config_drive(&attempt, is_last_try)
+                    .await?
+                    .ok_or_else(gone)?;
                 let bytes = text.len() as u64;
                 let open = move |start: u64| -> Box<dyn Read + Send> {
                     let start = usize::try_from(start).unwrap_or(usize::MAX).min(text.len());

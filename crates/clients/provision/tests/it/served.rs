@@ -386,10 +386,15 @@ async fn a_kernel_that_cannot_be_had_is_named_in_the_answer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_config_drive_waits_for_neutron_and_is_served_without_it_before_the_agent_gives_up() {
+async fn a_config_drive_waits_for_neutron_and_is_served_without_it_only_at_the_last_try() {
     let (server, mut rig) = (files().await, Fixture::new(short_timeouts()));
     let path = Files::path(&attempt(&server), Item::ConfigDrive, None);
-    for (outage, has_address) in [(0, true), (10, true), (3600, false)] {
+    for (outage, query, has_address) in [
+        (0, "", true),
+        (10, Files::LAST_TRY, true),
+        (3600, "", false),
+        (3600, Files::LAST_TRY, false),
+    ] {
         let (began, data) = (
             Instant::now(),
             json!({"networks": [{"ip_address": "192.0.2.77"}]}),
@@ -397,12 +402,19 @@ async fn a_config_drive_waits_for_neutron_and_is_served_without_it_before_the_ag
         rig.neutron = Some((began + Duration::from_secs(outage), data));
         let serving = rig.serve("127.0.0.1:0", attempt(&server)).await;
         let mut stream = TcpStream::connect(serving.address).await.unwrap();
-        let (request, mut response) = (format!("GET {path} HTTP/1.0\r\n\r\n"), String::new());
+        let (request, mut response) = (
+            format!("GET {path}?{query} HTTP/1.0\r\n\r\n"),
+            String::new(),
+        );
         stream.write_all(request.as_bytes()).await.unwrap();
         stream.read_to_string(&mut response).await.unwrap();
         assert!(began.elapsed() < Duration::from_secs(30), "{outage}");
 
         let (head, body) = response.split_once("\r\n\r\n").unwrap();
+        if !has_address && query.is_empty() {
+            assert!(head.contains(" 502 ") && body.contains("Neutron is down"));
+            continue;
+        }
         let packed = data_encoding::BASE64.decode(body.as_bytes()).expect(head);
         let mut drive = Vec::new();
         let mut unpacked = flate2::read::GzDecoder::new(&*packed);
