@@ -95,11 +95,9 @@ impl CinderClient {
             "volume_uuid": id, "instance_uuid": request.node.to_string(), "connector": request.connector.to_map(),
         }});
         self.note_request(request.node, id, true);
-        let made = self.0.call("POST", "attachments", body, "attachment").await;
-        let is_open = made.as_ref().is_err_and(|error| !error.is_final);
+        let (made, is_open) = self.0.create("attachments", body, "attachment").await;
         self.note_request(request.node, id, is_open);
-        let made = made?;
-        self.complete(&made).await
+        self.complete(&made?).await
     }
 
     async fn complete(&self, attachment: &Value) -> Result<(), ProvisionError> {

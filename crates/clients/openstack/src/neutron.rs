@@ -239,9 +239,11 @@ impl Rewiring<'_> {
             && !self.is_on_other_node(port)
     }
 
-    /// Whether a user's port is bound to the node, and is none of its VIFs.
-    fn is_former_vif(&self, port: &Value) -> bool {
+    /// Whether a user's port is bound to the node, is none of its VIFs, and is in the network in
+    /// which `next` needs its MAC address.
+    fn is_former_vif(&self, port: &Value, next: &Value) -> bool {
         port["binding:host_id"] == self.request.node.to_string()
+            && port["network_id"] == next["network_id"]
             && ![OWNER, SUBPORT].contains(&text(&port["device_owner"]))
             && !self.request.vifs.iter().any(|vif| port["id"] == *vif.id)
     }
@@ -310,7 +312,9 @@ impl Rewiring<'_> {
         let mut wanted = json!({"binding:vnic_type": "baremetal", "binding:host_id": host});
         // With fast track, the running agent's port can have the address in the same network.
         let mut holders = self.client.holders(card).await?;
-        for former in Vec::from_iter(holders.extract_if(.., |other| self.is_former_vif(other))) {
+        for former in
+            Vec::from_iter(holders.extract_if(.., |other| self.is_former_vif(other, &port)))
+        {
             self.client.free(&former, true).await?;
         }
         let is_free = |other: &Value| other["network_id"] != port["network_id"];
@@ -336,7 +340,7 @@ impl Rewiring<'_> {
         if self.is_reserved(&port, card) && (has_switch || card.links.is_empty()) {
             return self.keep(port).await;
         }
-        self.delete_leftovers(card).await?;
+        self.delete_leftovers(card, &port).await?;
         if !host.is_empty() {
             // Neutron does not change the MAC address of a bound port.
             let unbound = json!({"binding:host_id": ""});
@@ -358,14 +362,14 @@ impl Rewiring<'_> {
 
     /// Deletes leftover ramdisk ports that have the MAC address of a NIC. Such ports come from
     /// Ironic or from a deleted node (Ironic `common/neutron.py`, `rollback_ports`). Also frees a
-    /// VIF that was detached while Neutron was down.
-    async fn delete_leftovers(&self, card: &Card) -> Result<(), ProvisionError> {
+    /// VIF that was detached while Neutron was down, if it is in the way of the port `next`.
+    async fn delete_leftovers(&self, card: &Card, next: &Value) -> Result<(), ProvisionError> {
         for port in self.client.holders(card).await? {
             if self.is_leftover(&port) {
                 self.client.delete(&port).await?;
                 let port = text(&port["id"]);
                 tracing::info!(node = %self.request.node, port, "deleted a former ramdisk port in Neutron");
-            } else if self.is_former_vif(&port) {
+            } else if self.is_former_vif(&port, next) {
                 self.client.free(&port, true).await?;
             }
         }

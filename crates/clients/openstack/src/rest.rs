@@ -123,6 +123,24 @@ impl Rest {
         ))
     }
 
+    /// Like [`Self::call`] with `POST`. Also returns whether the service may still be working on
+    /// the request, because it has not responded, or only a proxy has.
+    pub(crate) async fn create(
+        &self,
+        path: &str,
+        body: Value,
+        key: &str,
+    ) -> (Result<Value, ProvisionError>, bool) {
+        let response = self.send("POST", path, body).await;
+        let is_open = match &response {
+            Ok((status, _)) => matches!(status, 502 | 504),
+            Err(error) => !error.is_final,
+        };
+        let document = response.and_then(|response| self.check("POST", path, response, false));
+        let made = document.and_then(|document| self.part(document.unwrap_or_default(), key));
+        (made, is_open)
+    }
+
     async fn exchange(
         &self,
         method: &str,
@@ -130,13 +148,23 @@ impl Rest {
         body: Value,
         may_lack: bool,
     ) -> Result<Option<Value>, ProvisionError> {
+        let response = self.send(method, path, body).await?;
+        self.check(method, path, response, may_lack)
+    }
+
+    /// Returns the status and the body of the response.
+    async fn send(
+        &self,
+        method: &str,
+        path: &str,
+        body: Value,
+    ) -> Result<(u16, Value), ProvisionError> {
         let Dialect {
             name,
             version,
             microversion,
-            transient_conflicts,
             asks_nova,
-            roles,
+            ..
         } = self.dialect;
         let make = |token: Option<&Token>| {
             let base = self.login.endpoint(token).trim_end_matches('/');
@@ -169,8 +197,24 @@ impl Rest {
             text: format!("{name}: {no}").into(),
             is_final: !no.is_transient,
         })?;
-        let document = response.json().unwrap_or_default();
-        match response.status {
+        Ok((response.status, response.json().unwrap_or_default()))
+    }
+
+    /// Turns a refusal into an error.
+    fn check(
+        &self,
+        method: &str,
+        path: &str,
+        (status, document): (u16, Value),
+        may_lack: bool,
+    ) -> Result<Option<Value>, ProvisionError> {
+        let Dialect {
+            name,
+            transient_conflicts,
+            roles,
+            ..
+        } = self.dialect;
+        match status {
             200..=299 => Ok(Some(document)),
             // Only a 404 with a JSON body means that the resource does not exist. A 404 without
             // JSON is from a proxy that cannot find the service.

@@ -59,7 +59,7 @@ impl Rewiring<'_> {
     }
 
     async fn create(&self, port: Value, card: &Card) -> Result<Value, ProvisionError> {
-        self.delete_leftovers(card).await?;
+        self.delete_leftovers(card, &port).await?;
         let body = json!({"port": port});
         match self.client.0.call("POST", "ports", body, "port").await {
             Err(error) => Err(self.explain(error, &port, card).await),

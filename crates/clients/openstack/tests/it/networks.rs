@@ -599,6 +599,22 @@ async fn a_vif_that_was_detached_while_neutron_was_down_gives_its_mac_address_to
 }
 
 #[tokio::test]
+async fn an_operators_port_of_the_machine_in_another_network_stays() {
+    let simulator = simulator().await;
+    let [own, vif] =
+        ["storage", "racks"].map(|name| simulator.user_port(&simulator.network(name).to_string()));
+    let client = client(&simulator);
+    let with = |vif: &str| linked(connection(None, Some(vif), true));
+    let find = || simulator.ports().into_iter().find(|port| port["id"] == own);
+    assert_eq!(client.0.reserve(with(&own), &|_| true).await, Ok(()));
+    let before = find();
+    assert_eq!(client.0.reserve(with(&vif), &|_| true).await, Ok(()));
+    let ramdisk = connection(Some("racks"), Some(&vif), false);
+    assert_eq!(client.connect(ramdisk).await, Ok(()));
+    assert_eq!(find(), before);
+}
+
+#[tokio::test]
 async fn a_refusal_by_the_policy_names_the_roles() {
     let simulator = simulator().await;
     let user = simulator.user_port(&simulator.network("racks").to_string());

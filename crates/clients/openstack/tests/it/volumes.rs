@@ -105,6 +105,36 @@ fn wanted(volumes: Vec<(Box<str>, Tenant)>) -> Attachments {
 }
 
 #[tokio::test]
+async fn an_attachment_that_cinder_has_refused_is_requested_again_at_once() {
+    let calls = Arc::new(Mutex::new(Vec::new()));
+    let shared = Arc::clone(&calls);
+    let client = client(move |request, url| {
+        let (mut calls, path) = (shared.lock().unwrap(), request.uri().path());
+        match request.method().as_str() {
+            "GET" if path.contains("/volumes/") => {
+                (200, json!({"volume": {"status": "available"}}))
+            }
+            "GET" => {
+                let one = json!({"id": "1", "instance": NODE.to_string(), "volume_id": "v", "status": "reserved"});
+                let all = Vec::from_iter((!calls.is_empty()).then_some(one));
+                (200, json!({"attachments": all}))
+            }
+            method if path.contains("/attachments") => {
+                calls.push(method.to_owned());
+                (if method == "POST" { 500 } else { 200 }, json!({}))
+            }
+            _ => respond(request, url, false),
+        }
+    });
+    let client = client.await;
+    for _ in 0..2 {
+        let attached = client.attach(wanted(vec![("v".into(), Tenant::default())]));
+        assert!(!attached.await.unwrap_err().is_final);
+    }
+    assert_eq!(*calls.lock().unwrap(), ["POST", "DELETE", "POST"]);
+}
+
+#[tokio::test]
 async fn an_attachment_that_cinder_finishes_after_the_timeout_is_used() {
     let status = Arc::new(Mutex::new(""));
     let shared = Arc::clone(&status);
