@@ -133,7 +133,7 @@ impl Account {
     }
 
     pub(super) fn sent(&mut self, ticket: Ticket, request: Request) {
-        // Every simulated user gives the same reason, so this may only repeat a maintenance.
+        // A maintenance that is set again is no newer than it was.
         let repeats = request == Request::Protect(Promised::Maintenance)
             && !self.lacks(Promised::Maintenance);
         if let Request::Protect(promised) = request {

@@ -68,11 +68,12 @@ impl NodeRecord {
     /// Adds a protection, or replaces the one of this kind.
     pub(crate) fn protect(&mut self, kind: ProtectionKind, reason: Option<&str>) {
         let mut all = self.protections().into_owned();
-        // A script that sets the same maintenance again must not fail the requests since the first.
+        // A maintenance that is set again, even with another reason, is the same maintenance. So it
+        // fails none of the requests since its beginning.
         let reason = reason.map(clip);
-        let same = all
-            .iter()
-            .find(|one| one.kind == kind && one.reason == reason);
+        let same = all.iter().find(|one| {
+            one.kind == kind && (kind == ProtectionKind::Maintenance || one.reason == reason)
+        });
         let position = same.map_or(0, |one| one.position);
         // A power fault ends by itself, so it must not be the only trace of another maintenance.
         let power_fault = ProtectionKind::Fault(Fault::Power);

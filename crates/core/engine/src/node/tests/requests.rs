@@ -272,6 +272,28 @@ fn a_read_from_before_a_power_request_is_ignored_after_it() {
 }
 
 #[test]
+fn a_reboot_fails_for_a_newer_maintenance_but_not_for_a_new_reason() {
+    for (first, commands) in [(Some("ticket 1"), &[OFF, ON][..]), (None, &[OFF])] {
+        let mut world = World::new(|_| {});
+        world.commit(Command::RaiseLevel(baton_model::level::LEVEL));
+        let maintenance = |reason: &str| NodeEdit::Maintenance {
+            on: true,
+            reason: Some(reason.into()),
+        };
+        if let Some(reason) = first {
+            world.edit(maintenance(reason));
+        }
+        world.power(1, PowerRequest::Reboot);
+        while world.commands.is_empty() {
+            world.advance(Duration::from_millis(10));
+        }
+        world.edit(maintenance("ticket 1: DIMM replaced"));
+        world.advance(Duration::from_secs(30));
+        assert_eq!(world.commands, commands, "{first:?}");
+    }
+}
+
+#[test]
 fn a_power_request_works_in_maintenance_and_in_fault_and_ends_neither() {
     let mut world = World::new(|node| {
         node.maintenance = true;
