@@ -3,7 +3,9 @@
 
 use crate::machine::{ERASE_STEP, Event, Handling, Machine, System};
 use baton_model::command::NodeChange;
-use baton_model::machine::{AgentCall, BmcCommand, Call, Network, PowerAction, ProvisionCall};
+use baton_model::machine::{
+    AgentCall, BmcCommand, Call, CallResponse, Network, PowerAction, PowerReading, ProvisionCall,
+};
 use baton_model::node::identity::Identity;
 use baton_model::node::power::PowerState;
 use baton_model::node::protection::ProtectionKind;
@@ -69,8 +71,8 @@ pub enum Bug {
     SkipLeaks,
     /// A power request counts as newer than every protection.
     ForgetOrder,
-    /// Power sync reads no machine whose work is suspended.
-    SkipReadWhileWaiting,
+    /// Power sync misses the start of a machine whose work is suspended.
+    MissStartWhileWaiting,
     /// A power-off that the BMC has dropped is not sent again.
     StopOnce,
 }
@@ -113,9 +115,6 @@ impl Bug {
             (Self::SkipTasks, Call::ReadTasks)
             | (Self::SkipLeaks, Call::ReadLeaks | Call::ReadDetectors(_)) => true,
             (Self::SkipReadInMaintenance, Call::ReadPower) => node.maintenance && !node.is_locked(),
-            (Self::SkipReadWhileWaiting, Call::ReadPower) => {
-                node.provision_state.is_waiting() && !node.is_locked() && !node.maintenance
-            }
             (_, Call::Send { command, .. }) => match (self, &*command) {
                 (Self::SendJobTwice, BmcCommand::Job(_))
                 | (Self::SetPasswordTwice, BmcCommand::SetPassword(_)) => {
@@ -140,6 +139,17 @@ impl Bug {
             _ => false,
         };
         Vec::from_iter((!is_dropped).then_some(changed))
+    }
+
+    /// Applies this bug to the response to a call.
+    pub fn change_response(self, response: &mut CallResponse, node: &NodeRecord) {
+        if let (Self::MissStartWhileWaiting, CallResponse::Power(read)) = (self, response)
+            && node.provision_state.is_waiting()
+            && !node.is_locked()
+            && node.power_state == Some(PowerState::Off)
+        {
+            read.power = PowerReading::Off;
+        }
     }
 
     /// Applies this bug to the node changes of a proposed Raft log entry, before the entry is

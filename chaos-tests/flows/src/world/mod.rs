@@ -453,6 +453,9 @@ impl World {
                 _ => self.call_bmc(NODE, &call).map_err(Into::into),
             };
         }
+        if let (Some(bug), Ok(response)) = (self.bug, &mut result) {
+            bug.change_response(response, &node);
+        }
         self.observe();
         result
     }

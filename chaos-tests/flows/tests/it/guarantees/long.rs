@@ -272,7 +272,7 @@ mod nightly {
     fn seeds_find_their_faults_without_a_hint() {
         for (bug, guarantee) in [
             (Bug::ForgetOrder, Guarantee::MaintenanceStopsBaton),
-            (Bug::SkipReadWhileWaiting, Guarantee::StopIsEnforced),
+            (Bug::MissStartWhileWaiting, Guarantee::StopIsEnforced),
             (Bug::StopOnce, Guarantee::StopIsImmediate),
         ] {
             let mut failures = (1..=2000).flat_map(|seed| Plan::of(seed).run(150, Some(bug)).1);
