@@ -250,6 +250,8 @@ fn read(option: &str, path: &Path) -> Result<Bytes, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::time::Duration;
+    use tokio::time::{sleep, timeout};
 
     #[test]
     fn an_arm_machine_never_gets_the_loader_for_x86() {
@@ -266,8 +268,8 @@ mod tests {
         assert!(!is_refused(&config, Some("aarch64")));
     }
 
-    #[test]
-    fn the_agent_gets_a_renewed_authority_once_its_file_is_whole() {
+    #[tokio::test]
+    async fn the_agent_gets_a_renewed_authority_once_its_file_is_whole() {
         let pem = || rcgen::generate_simple_self_signed([]).unwrap().cert.pem();
         let (dir, old, new) = (tempfile::tempdir().unwrap(), pem(), pem());
         let [whole, half] = ["whole", "half"].map(|name| dir.path().join(name));
@@ -279,11 +281,12 @@ mod tests {
         // After the second renewal, the other file has surely been read.
         for text in [new, pem()] {
             fs::write(&whole, &text).unwrap();
-            let is_renewed = (0..200).any(|_| {
-                std::thread::sleep(std::time::Duration::from_millis(100));
-                of_whole.current() == text
-            });
-            assert!(is_renewed);
+            let renewed = async {
+                while of_whole.current() != text {
+                    sleep(Duration::from_millis(100)).await;
+                }
+            };
+            timeout(Duration::from_secs(20), renewed).await.unwrap();
         }
         assert_eq!(of_half.current(), old);
     }
