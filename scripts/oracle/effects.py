@@ -1,6 +1,7 @@
 """Takes the same machines through their life with a real Ironic and then with baton, and compares what the peers get.
 
-Usage: effects.py BATON; see the README beside it. The peers are a real Neutron, simulated BMCs, and `guests.py`.
+Usage: effects.py BATON; see the README beside it. The peers are a real Neutron and Cinder, simulated BMCs, and
+`guests.py`.
 """
 
 import asyncio
@@ -43,6 +44,8 @@ class Case:
     is_short: bool = False
     # The network of its ramdisk.
     provisioning_network: str = "deploy"
+    # Whether it has a data volume, whose export is slow.
+    has_volume: bool = False
 
 
 IPXE, MEDIA = "ipxe", "redfish-virtual-media"
@@ -55,6 +58,7 @@ CASES = (
     Case("flat-media", "flat", MEDIA, "deploy"),
     Case("lenovo", "neutron", IPXE, "home", is_short=True),
     Case("no-dhcp", "neutron", MEDIA, "home", is_short=True, provisioning_network="static"),
+    Case("slow-volume", "neutron", IPXE, "home", is_short=True, has_volume=True),
 )
 # Keys of `driver_info` that both read. Horizon's dialog removes a key that is no property of the driver.
 DRIVER_KEYS = ("deploy_kernel", "deploy_ramdisk", "image_download_source", "kernel_append_params", "redfish_address")
@@ -177,6 +181,8 @@ class Site:
         # What differs by nature, and the words that stand for it in the comparison.
         self.names = make_networks(self.neutron)
         self.vifs: dict[int, str] = {}
+        self.cinder = stack.connect().block_storage
+        self.volumes: dict[int, str] = {}
 
     def configure(self, http_url: str) -> pathlib.Path:
         flows = ("provisioning", "cleaning", "rescuing", "servicing")
@@ -193,7 +199,7 @@ class Site:
         with install_files.serving(self.stack.dir / "http") as http_url:
             file = self.configure(http_url)
             login = re.sub(r'"| *#.*', "", self.stack.baton_login().removeprefix("[nova]"))
-            file.write_text(file.read_text() + login)
+            file.write_text(f"{file.read_text()}{login}[cinder]{login}")
             self.stack.run(BIN / "ironic-dbsync", "--config-file", file, "create_schema")
             self.stack.start("ironic", BIN / "ironic", "--config-file", file, port=self.api.port)
             yield
@@ -228,6 +234,7 @@ class Site:
     def enroll(self, number: int, case: Case, driver_info: object) -> None:
         node = {"uuid": node_id(number), "name": case.name, "driver": "redfish", "driver_info": driver_info}
         node |= {"network_interface": case.network_interface, "boot_interface": case.boot_interface}
+        node["storage_interface"] = "cinder" if case.has_volume else "noop"
         self.api.must("POST", "/v1/nodes", node | {"properties": {"cpu_arch": "x86_64"}})
         own = {"node_uuid": node_id(number), "physical_network": "racks"}
         if case.has_bond:
@@ -238,6 +245,21 @@ class Site:
             link = {"switch_id": "02:00:00:00:00:aa", "switch_info": "leaf", "port_id": f"eth{number}{card}"}
             port = {"address": mac(number, card), "local_link_connection": link, "pxe_enabled": card == 1}
             self.api.must("POST", "/v1/ports", own | port)
+
+    def add_volume(self, number: int) -> None:
+        volume = self.cinder.wait_for_status(self.cinder.create_volume(size=1, name="slow"), "available", wait=300)
+        self.volumes[number], own = volume.id, {"node_uuid": node_id(number)}
+        self.api.must(
+            "POST", "/v1/volume/connectors", own | {"type": "iqn", "connector_id": "iqn.2026-12.org.example:a"}
+        )
+        target = {"volume_type": "iscsi", "boot_index": 1, "volume_id": volume.id}
+        self.api.must("POST", "/v1/volume/targets", own | target)
+
+    def volume_of(self, number: int) -> Notes:
+        if number not in self.volumes:
+            return {}
+        volume = self.cinder.get_volume(self.volumes[number])
+        return {"status": volume.status, "attached_to": [one["server_id"] for one in volume.attachments]}
 
     def life(self, number: int, case: Case, errors: list[BaseException]) -> Iterator[str]:
         """Yields the name of each step that has ended."""
@@ -268,6 +290,8 @@ class Site:
         self.names[vif] = "VIF"
         send("POST", "/vifs", {"id": vif})
         yield "attach"
+        if case.has_volume:
+            self.add_volume(number)
         image = {"image_source": f"{self.origin}/image", "image_checksum": hashlib.sha256(disk()).hexdigest()}
         send("PATCH", "", [{"op": "add", "path": "/instance_info", "value": image}])
         yield provision("active", configdrive=empty_drive())
@@ -281,6 +305,7 @@ class Site:
         send("DELETE", f"/vifs/{vif}")
         yield "detach"
         self.neutron.delete_port(self.vifs.pop(number))
+        self.volumes.pop(number, None)
 
     def follow(self, number: int, case: Case, farm: Farm, guests: Guests) -> Notes:
         steps = {}
@@ -294,6 +319,7 @@ class Site:
             steps[step] = guests.notes.pop(number, {}) | {
                 "state": node["provision_state"],
                 "ports": self.ports_of(number),
+                "volume": self.volume_of(number),
                 "bmc": {"power": machine["power"], "has_medium": has_medium(machine["redfish"]), **machine["boot"]},
             }
         return steps
@@ -351,6 +377,10 @@ def main() -> None:
         make_files(pathlib.Path(directory))
         try:
             stack.prepare_neutron(f"http://127.0.0.1:{api.port}", is_routed=True)
+            # No Nova runs here. If the catalog has one, baton lets Cinder ask it before a volume is detached.
+            catalog = stack.connect().identity
+            catalog.delete_service(next(catalog.services(type="compute")))
+            stack.start_cinder()
             site = Site(stack, origin, api)
             with site.ironic():
                 theirs = asyncio.run(site.run(baton))

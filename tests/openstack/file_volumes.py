@@ -3,9 +3,13 @@
 import pathlib
 import secrets
 import subprocess
+import time
 from typing import Any
 
 from cinder.volume.driver import ISCSIDriver
+
+# The export of a volume named `slow` takes longer than the timeout of baton (30 s), but not than that of Cinder (60 s).
+SLOW_EXPORT_S = 35
 
 
 def tgtadm(mode: str, operation: str, **options: object) -> None:
@@ -37,6 +41,8 @@ class FileVolumes(ISCSIDriver):
     ensure_export = remove_export = create_export
 
     def initialize_connection(self, volume: Any, connector: dict[str, str]) -> dict[str, object]:
+        if volume.display_name == "slow":
+            time.sleep(SLOW_EXPORT_S)
         name, user, password = f"iqn.2010-10.org.openstack:{volume.name}", secrets.token_hex(8), secrets.token_hex(8)
         tid = number(volume)
         tgtadm("target", "new", tid=tid, targetname=name)

@@ -85,6 +85,7 @@ class Stack:
 
     def start_cinder(self) -> None:
         port, file = self.ports["tgtd"], f"--config-file={self.etc / 'cinder.conf'}"
+        self.run("cinder-manage", file, "db", "sync")
         self.start("tgtd", "tgtd", "--foreground", "--iscsi", f"portal=127.0.0.1:{port}", port=port)
         self.serve("cinder", "cinder.wsgi.api", file)
         for name in ("cinder-scheduler", "cinder-volume"):
@@ -349,7 +350,6 @@ class Stack:
     def create_tables(self) -> None:
         self.run("placement-manage", "--config-file", self.etc / "placement.conf", "db", "sync")
         self.run("glance-manage", "--config-file", self.etc / "glance-api.conf", "db_sync")
-        self.run("cinder-manage", "--config-file", self.etc / "cinder.conf", "db", "sync")
         nova = ("nova-manage", "--config-file", self.etc / "nova.conf")
         cell0 = self.database("nova_cell0")["connection"]
         self.run(*nova, "api_db", "sync")
