@@ -40,6 +40,10 @@ pub(super) fn links(state: &ClusterState, node: &NodeRecord, mac: &str) -> Optio
         if ["bond-primary", "bond-mode"].contains(&key.as_str()) || key.starts_with("bond-arp-") {
             continue;
         }
+        // With that monitoring gone, the bond needs its link checks.
+        if key == "bond-miimon" && (*value == 0 || *value == "0") {
+            continue;
+        }
         let key = key.replace('-', "_");
         let option = key.strip_prefix("bond_").unwrap_or(&key);
         if option != "links" {

@@ -169,6 +169,10 @@ fn port_group() -> impl Strategy<Value = (Value, [&'static str; 2], bool)> {
         (json!({}), "MIIMonitorSec=100ms"),
         (json!({"miimon": "50"}), "MIIMonitorSec=50ms"),
         (json!({"bond-miimon": 50}), "MIIMonitorSec=50ms"),
+        (
+            json!({"bond-miimon": "0", "bond-arp-interval": 100}),
+            "MIIMonitorSec=100ms",
+        ),
         (json!({"lacp_rate": 1}), "LACPTransmitRate=fast"),
         (json!({"bond_lacp_rate": "slow"}), "LACPTransmitRate=slow"),
         (
