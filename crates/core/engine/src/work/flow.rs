@@ -267,6 +267,7 @@ impl FlowWork {
             Flow::Clean => {
                 list = erasure::with_raid_steps(view, list, found);
                 erasure::warning(view, &list, &found.inventory)
+                    .or_else(|| erasure::count_before_deletion(view, &list, found))
             }
             Flow::Deploy => erasure::remember(view, &found.inventory),
             Flow::Service => None,

@@ -1,6 +1,6 @@
 //! Fits a recorded software RAID to the disks that a machine has today.
 
-use super::count::own;
+use super::count::{entries, own};
 use super::record::Disk;
 use crate::hardware::root_device::choice::matches;
 use crate::json::Json;
@@ -43,7 +43,7 @@ fn may_name(member: &Value, entry: &Value) -> bool {
 pub fn software_raid(node: &NodeRecord, config: &Json, inventory: &Value) -> Option<Value> {
     let software = |config| Vec::from_iter(volumes(config).into_iter().filter(is_software));
     let (mut wanted, target) = (software(config), software(&node.target_raid_config));
-    let is_lost = |member: &&Value| !own(inventory).any(|entry| may_name(member, entry));
+    let is_lost = |member: &&Value| !entries(inventory).any(|entry| may_name(member, entry));
     let mut lost = Vec::new();
     for member in members(&wanted).filter(is_lost) {
         if !lost.contains(member) && inventory["disks"].is_array() {
@@ -88,6 +88,15 @@ mod tests {
     fn inventory(serials: &str) -> Value {
         let disk = |serial| json!({"name": format!("/dev/{serial}"), "serial": serial, "size": 2 - u64::from(serial == 'D')});
         json!({"disks": Vec::from_iter(serials.chars().map(disk))})
+    }
+
+    #[test]
+    fn a_remote_member_is_not_lost() {
+        let (config, mut found) = (mirror(&json!({"serial": "B"})), inventory("ABC"));
+        found["disks"][1]["tran"] = "fc".into();
+        let node = NodeRecord::new(NodeId(uuid::Uuid::nil()), "ipmi".into(), WallMs(0));
+        let stored = Json::from_map(config.as_object().unwrap());
+        assert_eq!(software_raid(&node, &stored, &found), Some(config));
     }
 
     #[test]

@@ -165,6 +165,9 @@ impl Agent {
                         ..AgentErasure::default()
                     })));
                 } else if name == "raid.delete_configuration" && !self.disks.is_empty() {
+                    if self.has_own_raid_steps {
+                        self.disks.retain(|disk| disk["model"] != "RAID volume");
+                    }
                     return Ok(CallResponse::Raid(Json::EMPTY));
                 } else if name.starts_with("raid.") {
                     let volume = json!({"size_gb": 99, "raid_level": "1", "is_root_volume": true});

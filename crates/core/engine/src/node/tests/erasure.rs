@@ -139,6 +139,22 @@ fn the_raid_steps_of_a_site_run_only_if_they_have_made_software_raid() {
 }
 
 #[test]
+fn an_erasure_stays_owed_if_the_raid_step_of_a_site_deletes_an_unknown_volume() {
+    let mut world = World::with_disks(software_raid);
+    world.agent.has_own_raid_steps = true;
+    let volume = json!({"name": "/dev/sdc", "serial": "V", "model": "RAID volume"});
+    world.agent.disks.push(volume);
+    world.owe_erasure();
+    world.work(Verb::Delete, None);
+    assert!(
+        world
+            .last_error()
+            .contains("2 of 3 disks, but not /dev/sdc")
+    );
+    assert!(world.record().is_protected_by(Erasure));
+}
+
+#[test]
 fn an_erasure_stays_owed_until_the_raid_is_there_again() {
     let mut world = World::with_disks(software_raid);
     world.owe_erasure();

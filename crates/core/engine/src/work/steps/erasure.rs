@@ -139,6 +139,19 @@ pub(in crate::work) fn remember(view: NodeView<'_>, inventory: &Json) -> Option<
     (is_due && view.context.has(Feature::ErasureRecords)).then_some(NodeChange::KnownDisks(found))
 }
 
+/// Returns the change that stores the disks before a site's own step takes the software RAID apart.
+/// If that step also deletes a controller's volume, the erasure then misses a disk.
+pub(in crate::work) fn count_before_deletion(
+    view: NodeView<'_>,
+    steps: &[Value],
+    found: &AgentSteps,
+) -> Option<NodeChange> {
+    let disks = disks::counted(view.node, &found.inventory.to_map().into());
+    let known = view.node.disks.as_ref().map_or(0, |one| one.known.len());
+    let is_due = found.has_own_raid_steps && steps.iter().any(is_added) && disks.len() > known;
+    is_due.then_some(NodeChange::KnownDisks(disks))
+}
+
 /// Returns a warning if the ramdisk of a cleaning lacks disks, unless the record of an erasure is
 /// going to have it.
 pub(in crate::work) fn warning(
