@@ -153,6 +153,24 @@ fn a_suspended_inspection_continues_in_an_older_maintenance() {
 }
 
 #[test]
+fn a_new_reason_of_an_older_maintenance_pauses_an_inspection() {
+    let state = State::Manageable;
+    let scenario = scenarios::flow("inspect", state, verb(Verb::Inspect), state);
+    let mut world = World::new(&scenario);
+    world.outage(Duration::from_secs(1));
+    world.set_maintenance(true);
+    world.run_until(boots);
+    let reason = Some("hands in the chassis".into());
+    world.edit(vec![NodeEdit::Maintenance { on: true, reason }]);
+    suspend_for_a_reboot(&mut world);
+    let (edges, end) = (world.edges(), world.now + Duration::from_secs(60));
+    world.run_until(|world| world.now >= end);
+    assert_eq!(world.edges(), edges);
+    world.set_maintenance(false);
+    world.ends_in(state);
+}
+
+#[test]
 fn a_reboot_during_a_step_of_the_agent_fails_the_flow_at_once() {
     let mut world = World::until(&scenarios::deploy(), runs_step);
     let reboot = power(PowerRequest::Reboot, Caller::Operator);

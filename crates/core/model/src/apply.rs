@@ -815,7 +815,13 @@ impl Entry<'_> {
             .state
             .has(Feature::RequestOrder)
             .then(|| self.position.serial());
-        record.sign_protections(self.at, position.unwrap_or_default(), self.user.as_deref());
+        let (old, user) = (self.state.node(record.id), self.user.as_deref());
+        record.sign_protections(
+            old.map(|old| &**old),
+            self.at,
+            position.unwrap_or_default(),
+            user,
+        );
         let reply = Reply::Done {
             index: self.position.index,
             revision: record.revision,

@@ -21,6 +21,7 @@ pub(crate) fn of_former_fields(node: &NodeRecord) -> Vec<Protection> {
         first_work: IntentId(0),
         is_for_reboot: false,
         position: 0,
+        first_position: 0,
     };
     let reason = node.maintenance_reason.as_deref();
     let is_restored = node.is_held_for(HoldReason::Restore);

@@ -49,13 +49,14 @@ impl NodeRecord {
 }
 
 impl Protection {
-    /// Whether it has begun after the power request that holds the node's lock.
+    /// Whether it has begun after the power request that holds the node's lock. A new reason does
+    /// not count, because the request would fail and could leave a rebooting machine off.
     pub(super) fn is_newer_than_power_request(&self, node: &NodeRecord) -> bool {
         let work = node.intent.as_ref().map(|lock| &lock.kind);
-        matches!(work, Some(IntentKind::Power { .. })) && self.position > node.positions.power
+        matches!(work, Some(IntentKind::Power { .. })) && self.first_position > node.positions.power
     }
 
-    /// Whether it has begun after the last provision request.
+    /// Whether it has begun, or got a new reason, after the last provision request.
     pub(super) fn is_newer_than_provision_request(&self, node: &NodeRecord) -> bool {
         match (self.position, node.positions.provision) {
             (0, 0) => has_older_work(node, self),

@@ -181,7 +181,10 @@ pub struct Protection {
     /// For a fence: whether it is the first half of `fence_baton -o reboot`.
     #[serde(default, with = "Since::<6>")]
     pub is_for_reboot: bool,
-    /// The log position at which it began; 0 below feature level 8. See [`super::order`].
+    /// The log position at which it got its reason; 0 below feature level 8. See [`super::order`].
     #[serde(default, with = "Since::<8>")]
     pub position: u64,
+    /// The log position at which it began, perhaps with another reason; 0 below feature level 8.
+    #[serde(default, with = "Since::<8>")]
+    pub first_position: u64,
 }

@@ -68,12 +68,11 @@ impl NodeRecord {
     /// Adds a protection, or replaces the one of this kind.
     pub(crate) fn protect(&mut self, kind: ProtectionKind, reason: Option<&str>) {
         let mut all = self.protections().into_owned();
-        // A maintenance that is set again, even with another reason, is the same maintenance. So it
-        // fails none of the requests since its beginning.
+        // A script that sets the same maintenance again must not pause the work since the first.
         let reason = reason.map(clip);
-        let same = all.iter().find(|one| {
-            one.kind == kind && (kind == ProtectionKind::Maintenance || one.reason == reason)
-        });
+        let same = all
+            .iter()
+            .find(|one| one.kind == kind && one.reason == reason);
         let position = same.map_or(0, |one| one.position);
         // A power fault ends by itself, so it must not be the only trace of another maintenance.
         let power_fault = ProtectionKind::Fault(Fault::Power);
@@ -86,6 +85,7 @@ impl NodeRecord {
             first_work: self.next_intent,
             is_for_reboot: false,
             position,
+            first_position: 0,
         });
         all.sort_by_key(|one| one.kind);
         self.store_protections(all);
@@ -111,15 +111,24 @@ impl NodeRecord {
         self.store_protections(kept);
     }
 
-    /// Gives the protections that the current log entry has added their time, their log position
-    /// and their holder.
-    pub(crate) fn sign_protections(&mut self, at: WallMs, position: u64, user: Option<&str>) {
+    /// Gives the protections that the current log entry has added their time, their log positions
+    /// and their holder. `old` is the record before that entry.
+    pub(crate) fn sign_protections(
+        &mut self,
+        old: Option<&Self>,
+        at: WallMs,
+        position: u64,
+        user: Option<&str>,
+    ) {
         let all = self.protections.iter_mut().flatten();
         for added in all.filter(|one| one.since == WallMs(0)) {
             (added.since, added.holder) = (at, user.map(Into::into));
             if added.position == 0 {
                 added.position = position;
             }
+            let former = old.map(Self::protections).unwrap_or_default();
+            let former = former.iter().find(|one| one.kind == added.kind);
+            added.first_position = former.map_or(position, |one| one.first_position);
         }
     }
 

@@ -273,16 +273,22 @@ fn a_read_from_before_a_power_request_is_ignored_after_it() {
 
 #[test]
 fn a_reboot_fails_for_a_newer_maintenance_but_not_for_a_new_reason() {
-    for (first, commands) in [(Some("ticket 1"), &[OFF, ON][..]), (None, &[OFF])] {
+    // The first maintenance begins at this feature level.
+    for (first, commands) in [
+        (Some(8), &[OFF, ON][..]),
+        (Some(7), &[OFF, ON]),
+        (None, &[OFF]),
+    ] {
         let mut world = World::new(|_| {});
-        world.commit(Command::RaiseLevel(baton_model::level::LEVEL));
         let maintenance = |reason: &str| NodeEdit::Maintenance {
             on: true,
             reason: Some(reason.into()),
         };
-        if let Some(reason) = first {
-            world.edit(maintenance(reason));
+        if let Some(level) = first {
+            world.commit(Command::RaiseLevel(level));
+            world.edit(maintenance("ticket 1"));
         }
+        world.commit(Command::RaiseLevel(baton_model::level::LEVEL));
         world.power(1, PowerRequest::Reboot);
         while world.commands.is_empty() {
             world.advance(Duration::from_millis(10));
