@@ -25,7 +25,17 @@ impl Site {
         release
     }
 
+    /// Waits for a cleaning that can be aborted. Its machine is started before that.
+    fn await_clean_wait(&self) {
+        eventually("a cleaning that waits", || {
+            let nodes = self.json("", "nodes --config c1/baton.toml");
+            let waits = |node: &Value| node["provision_state"] == "clean wait";
+            nodes.as_array()?.iter().any(waits).then_some(())
+        });
+    }
+
     fn assert_ends_with_first_machine(&self, mut release: Running, cause: &str) {
+        self.await_clean_wait();
         self.run("abort state=clean-wait --config c1/baton.toml");
         let status = eventually("the end", || release.0.try_wait().unwrap());
         let printed = read_to_string(release.0.stderr.take().unwrap()).unwrap();
@@ -80,6 +90,7 @@ fn a_revocation_ends_commands_and_streams_and_pauses_rollouts() {
     });
     site.prints("ann", "user revoke admin --yes", "paused rollout 1");
     site.refuses("first", "api nodes", "revoked");
+    site.await_clean_wait();
     site.json("ann", "abort state=clean-wait");
     eventually("the pause", || {
         (site.json("ann", "rollout show 1")["running"] == 0).then_some(())
