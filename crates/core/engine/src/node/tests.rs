@@ -53,6 +53,7 @@ use baton_model::machine::{
     FirmwareInventory, Inventory, ListedTask, PowerAction, PowerRead, PowerReading, Receipt, Task,
 };
 use baton_model::node::edit::NodeEdit;
+use baton_model::node::intent::IntentKind;
 use baton_model::node::power::{PowerCause, PowerRequest};
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::Fault;
@@ -491,7 +492,10 @@ impl World {
         assert_eq!(intent.epoch, epoch, "a write of a former tenure");
         assert!(self.now < self.lease_until, "a write without a lease");
         let unfenced = &self.record().unfenced;
-        let is_early_stop = unfenced.is_some() && command == OFF && self.core.is_urgent();
+        let enforces_stop = matches!(intent.kind, IntentKind::Power { caller: None, .. })
+            && self.context().keeps_stopped(self.record());
+        let is_early_stop =
+            unfenced.is_some() && command == OFF && (self.core.is_urgent() || enforces_stop);
         if !is_early_stop {
             let write = intent.write.as_ref().expect("a write is announced");
             assert_eq!((&write.command, &write.session), (&command, session));

@@ -139,6 +139,12 @@ fn without_sessions_an_emergency_switches_at_once_and_undoes_a_late_start() {
         assert!(world.record().is_locked(), "the power-on can still arrive");
         if arrives_late {
             world.bmc = Ok(PowerReading::On);
+            world.advance(SECOND * 3);
+            assert_eq!(
+                world.commands,
+                [OFF, OFF],
+                "it does not run until the limit"
+            );
         }
         world.advance(ON.limit() + SECOND * 20);
         assert_eq!(world.commands.len(), 1 + usize::from(arrives_late));
@@ -153,6 +159,29 @@ fn without_sessions_an_emergency_switches_at_once_and_undoes_a_late_start() {
             (Some(PowerState::Off), false, &None, None)
         );
     }
+}
+
+#[test]
+fn without_sessions_power_sync_enforces_a_stop_without_waiting() {
+    let mut world = running_with_redfish();
+    world.commit(Command::RaiseLevel(baton_model::level::LEVEL));
+    (world.session, world.obeys) = (BmcSession::Unbound, false);
+    world.power(1, PowerRequest::Off);
+    world.break_lock();
+    world.obeys = true;
+    world.request(2, EMERGENCY);
+    world.advance(SECOND * 5);
+    assert!(!world.record().is_locked() && world.record().unfenced.is_some());
+    world.commands.clear();
+    world.bmc = Ok(PowerReading::On);
+    for _ in 0..200 {
+        if world.record().is_locked() || !world.commands.is_empty() {
+            break;
+        }
+        world.advance(SECOND);
+    }
+    world.advance(SECOND * 2);
+    assert_eq!(world.commands, [OFF]);
 }
 
 #[test]

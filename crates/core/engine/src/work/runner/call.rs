@@ -214,7 +214,7 @@ impl Work {
         match &mut self.state {
             WorkState::Fencing(fencing) => {
                 let deadline = fencing.deadline();
-                self.on_end_session_result(deadline, result.map(drop), ctx)
+                self.on_fencing_result(deadline, result, ctx)
             }
             WorkState::Checking {
                 check,

@@ -10,32 +10,36 @@ use super::{LEASE_POLL, Transition, Work, WorkContext, WorkState};
 use crate::interface::{CallError, LogEvent};
 use baton_model::env::Mono;
 use baton_model::ids::Ticket;
-use baton_model::machine::{BmcError, BmcSession, Call, ErrorClass, PowerReading};
+use baton_model::machine::{BmcError, BmcSession, Call, CallResponse, ErrorClass, PowerReading};
+use baton_model::node::intent::Intent;
+use baton_model::node::protection::ProtectionKind;
+use baton_model::node::verdict::Initiator;
 use std::time::Duration;
 
 /// Added to the command's own [limit](baton_model::machine::BmcCommand::limit), to cover clock
 /// drift and packets that are still in flight when the limit passes.
 const WAIT_OUT_MARGIN: Duration = Duration::from_secs(5);
 
-/// The delay before a failed attempt to end a BMC session is retried.
+/// The delay before a failed attempt to end a BMC session is retried, and between two reads of
+/// [`EarlyStop::Watching`].
 const FENCING_RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// The state of fencing. At `deadline`, the previous holder's command has expired and fencing is
 /// complete in any case.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Fencing {
-    /// The call that ends the BMC session is in flight.
+    /// The call that ends the BMC session, or a read of [`EarlyStop::Watching`], is in flight.
     InFlight { ticket: Ticket, deadline: Mono },
-    /// The call could not be made, or has failed. It is retried at `at`.
+    /// That call is made again at `at`.
     Retry { at: Mono, deadline: Mono },
     /// The BMC session cannot be ended, so the new holder waits for the deadline.
     Waiting { deadline: Mono },
 }
 
-/// An emergency power-off does not wait for the time limit of the previous holder's command. Its
-/// own command cannot be announced yet, but the record still demands the same wait of the next
-/// holder. If the previous command can start the machine, the work waits afterwards, and then
-/// checks the machine again.
+/// An emergency power-off does not wait for the time limit of the previous holder's command, and
+/// neither does power sync when it enforces one. Its own command cannot be announced yet, but the
+/// record still demands the same wait of the next holder. If the previous command can start the
+/// machine, the work waits afterwards, and then checks the machine again.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum EarlyStop {
     No,
@@ -43,7 +47,18 @@ pub(super) enum EarlyStop {
     Running {
         deadline: Mono,
     },
-    Done,
+    /// The machine is off. It is read during the wait, and switched off again if it runs.
+    Watching,
+}
+
+/// Whether the work is the power-off of an emergency or a fence, or enforces one.
+fn may_stop_early(ctx: &WorkContext<'_>) -> bool {
+    let node = ctx.node;
+    let is_off = |intent: &Intent| intent.kind.is_hard_power_off();
+    ctx.is_urgent
+        || Initiator::of_lock(node) == Initiator::PowerSync
+            && node.intent.as_deref().is_some_and(is_off)
+            && (node.must_stay_off() || node.is_protected_by(ProtectionKind::EmergencyStop))
 }
 
 impl Fencing {
@@ -91,6 +106,13 @@ impl Work {
                 ctx.log(LogEvent::FenceWaitEnded { session });
                 return self.after_fencing(ctx);
             }
+            Fencing::Retry { at, .. } if self.early_stop == EarlyStop::Watching => {
+                if now < at {
+                    return Transition::Wait;
+                }
+                let ticket = ctx.call(Call::ReadPower);
+                Fencing::InFlight { ticket, deadline }
+            }
             Fencing::Retry { .. } if session == BmcSession::Unbound => {
                 Fencing::Waiting { deadline }
             }
@@ -109,7 +131,7 @@ impl Work {
 
     fn continue_fencing(&mut self, next: Fencing, ctx: &mut WorkContext<'_>) -> Transition {
         if let Fencing::Waiting { deadline } = next
-            && ctx.is_urgent
+            && may_stop_early(ctx)
             && self.early_stop == EarlyStop::No
         {
             self.early_stop = EarlyStop::Running { deadline };
@@ -129,17 +151,31 @@ impl Work {
         };
         // Clearing `kind` makes `start` set a new deadline after the wait.
         (self.kind, self.deadline) = (None, Mono(u64::MAX));
-        self.early_stop = EarlyStop::Done;
-        self.state = WorkState::Fencing(Fencing::Waiting { deadline });
+        self.watch(deadline, ctx);
         true
     }
 
-    pub(super) fn on_end_session_result(
+    fn watch(&mut self, deadline: Mono, ctx: &WorkContext<'_>) {
+        let at = ctx.now() + FENCING_RETRY_DELAY;
+        self.early_stop = EarlyStop::Watching;
+        self.state = WorkState::Fencing(Fencing::Retry { at, deadline });
+    }
+
+    /// Handles the response to the call of `Fencing::InFlight`.
+    pub(super) fn on_fencing_result(
         &mut self,
         deadline: Mono,
-        result: Result<(), CallError>,
+        result: Result<CallResponse, CallError>,
         ctx: &mut WorkContext<'_>,
     ) -> Transition {
+        if self.early_stop == EarlyStop::Watching {
+            if matches!(result, Ok(CallResponse::Power(read)) if read.power != PowerReading::Off) {
+                self.early_stop = EarlyStop::Running { deadline };
+                return self.start(ctx);
+            }
+            self.watch(deadline, ctx);
+            return Transition::Wait;
+        }
         let Some(previous) = &ctx.node.unfenced else {
             return self.after_fencing(ctx);
         };

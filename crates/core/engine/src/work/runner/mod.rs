@@ -471,7 +471,10 @@ impl Work {
             WorkState::Sending { .. } | WorkState::Fencing(_) if self.awaits_lease => {
                 "the leader to renew the session of this conductor"
             }
-            WorkState::Fencing(Fencing::Waiting { .. }) => {
+            WorkState::Fencing(fencing)
+                if matches!(fencing, Fencing::Waiting { .. })
+                    || self.early_stop == EarlyStop::Watching =>
+            {
                 "the timeout of a command of the former conductor"
             }
             WorkState::Fencing(_) => "the BMC to close the session of the former conductor",
