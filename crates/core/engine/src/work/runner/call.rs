@@ -34,6 +34,9 @@ const JOB_POLL_MIN: Duration = Duration::from_secs(1);
 /// working BMC responds sooner, so the process was probably paused.
 const UNOBSERVED_MAX: Duration = Duration::from_secs(10);
 
+/// A deadline that is noticed this late has passed during a pause of the process.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+
 /// Returns the delay before the next power state poll. `waited` is the time that has passed since
 /// the command, and `took` is the duration of the last poll, including its time in the queue.
 ///
@@ -96,11 +99,13 @@ impl Poll {
         self.deadline = now + self.limit;
     }
 
-    /// Extends the original deadline if the last read has long been due or in flight.
+    /// Extends the original deadline if the last read has long been due or in flight, and any
+    /// deadline that has passed during a pause.
     fn extend_if_unobserved(&mut self, now: Mono) -> bool {
         let (PollNext::At(due) | PollNext::InFlight(_, due)) = self.next;
-        let is_unobserved =
-            self.deadline == self.since + self.limit && now.since(due) >= UNOBSERVED_MAX;
+        let is_original = self.deadline == self.since + self.limit;
+        let is_unobserved = is_original && now.since(due) >= UNOBSERVED_MAX
+            || now.since(self.deadline) >= PAUSE_MIN;
         if is_unobserved {
             self.deadline = now + UNOBSERVED_MAX;
         }
@@ -486,6 +491,16 @@ const fn needs_operator(error: &CallError) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_pause_of_the_process_extends_a_wait_and_a_hanging_read_only_once() {
+        let at = |seconds: u64| Mono(seconds * 1000);
+        let mut poll = Poll::new(at(0), POLL_FIRST, Duration::from_secs(12));
+        assert!(poll.extend_if_unobserved(at(12)));
+        assert!(!poll.extend_if_unobserved(at(22)));
+        assert!(poll.extend_if_unobserved(at(29)));
+        assert!(!poll.is_expired(at(38)));
+    }
 
     #[test]
     fn a_fast_bmc_is_polled_often_and_a_slow_one_rarely() {
