@@ -110,7 +110,8 @@ impl NodeCore {
         }
         self.lock_requested_at = now;
         let kind = IntentKind::Connect(Rewiring::CleanUp);
-        changes.extend(self.open_intent(context, kind, &CleanUp, None));
+        let work = CleanUp::of(&self.record);
+        changes.extend(self.open_intent(context, kind, &work, None));
         let then = AfterCommit::Start {
             caller: None,
             is_awaited: true,

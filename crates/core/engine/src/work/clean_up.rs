@@ -36,7 +36,19 @@ const LIMIT: Duration = Duration::from_secs(600);
 const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
-pub(crate) struct CleanUp;
+pub(crate) struct CleanUp {
+    /// Whether this part is the machine's. The record cannot tell that at the end: when a
+    /// maintenance ends, the machine's part can become due while the networks are cleaned up.
+    uses_bmc: bool,
+}
+
+impl CleanUp {
+    pub(crate) const fn of(node: &NodeRecord) -> Self {
+        Self {
+            uses_bmc: node.unfinished.needs_bmc(),
+        }
+    }
+}
 
 /// Whether the clean-up ejects the medium of a former project. An instance keeps its medium.
 fn ejects_former_medium(node: &NodeRecord) -> bool {
@@ -70,7 +82,7 @@ impl WorkKind for CleanUp {
 
     fn begin(&self, view: NodeView<'_>) -> Next {
         let node = view.node;
-        if node.unfinished.needs_bmc() {
+        if self.uses_bmc {
             Next::Run(machine_actions(view))
         } else if cleanup::is_marked(&node.driver_internal_info) {
             Next::Run(Vec::from_iter(agent::reconnect(view)))
@@ -127,14 +139,13 @@ impl WorkKind for CleanUp {
     }
 
     fn failure_info(&self, node: &NodeRecord) -> ErrorInfo {
-        let is_retried = !node.unfinished.needs_bmc();
-        let at = is_retried.then(|| node.error_before_clean_up().len());
+        let at = (!self.uses_bmc).then(|| node.error_before_clean_up().len());
         node.error_info().with_clean_up_at(at)
     }
 
     fn failure_message(&self, node: &NodeRecord, error: &str, _: bool) -> String {
         let first = node.error_before_clean_up();
-        if !node.unfinished.needs_bmc() {
+        if !self.uses_bmc {
             let space = if first.is_empty() { "" } else { " " };
             return format!("{first}{space}{NOT_CLEANED_UP}{error}");
         }
@@ -152,12 +163,30 @@ impl WorkKind for CleanUp {
     /// Drops the part of the clean-up that has failed. If that part was the power change, the
     /// ejection of the medium stays pending, so that it is attempted separately.
     fn failure_changes(&self, node: &NodeRecord) -> Vec<NodeChange> {
-        let mut left = node.unfinished;
-        if !left.needs_bmc() {
+        if !self.uses_bmc {
             return Vec::new();
         }
+        let mut left = node.unfinished;
         let power = left.power.take().map(|_| POWER_UNKNOWN);
         left.eject &= power.is_some();
         Vec::from_iter(power.into_iter().chain([NodeChange::Unfinished(left)]))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use baton_model::ids::{NodeId, WallMs};
+    use uuid::Uuid;
+
+    #[test]
+    fn a_failure_of_the_networks_drops_no_ejection_that_has_become_due_meanwhile() {
+        let mut node = NodeRecord::new(NodeId(Uuid::nil()), "redfish".into(), WallMs(0));
+        (node.unfinished.job, node.unfinished.eject) = (true, true);
+        let work = CleanUp::of(&node);
+        node.unfinished.job = false;
+        assert!(work.failure_changes(&node).is_empty());
+        let message = work.failure_message(&node, "no response", false);
+        assert_eq!(message, format!("{NOT_CLEANED_UP}no response"));
     }
 }

@@ -207,7 +207,7 @@ fn in_state(state: ProvisionState, requested: Option<(Verb, &Json)>) -> Option<A
 }
 
 /// Returns the work for an intent of a node in this provision state.
-fn of_intent(kind: &IntentKind, state: ProvisionState) -> Option<Arc<dyn WorkKind>> {
+fn of_intent(kind: &IntentKind, node: &NodeRecord) -> Option<Arc<dyn WorkKind>> {
     match kind {
         IntentKind::Power {
             request,
@@ -215,13 +215,13 @@ fn of_intent(kind: &IntentKind, state: ProvisionState) -> Option<Arc<dyn WorkKin
             caller,
         } => Some(Arc::new(power::Power::new(*request, *timeout_s, *caller))),
         IntentKind::Command(command) => Some(Arc::new(command::OneCommand(command.clone()))),
-        IntentKind::Connect(Rewiring::CleanUp) => Some(Arc::new(CleanUp)),
+        IntentKind::Connect(Rewiring::CleanUp) => Some(Arc::new(CleanUp::of(node))),
         IntentKind::Connect(Rewiring::Attach) => Some(Arc::new(connect::Connect { detach: None })),
         IntentKind::Connect(Rewiring::Detach(vif)) => Some(Arc::new(connect::Connect {
             detach: Some(vif.clone()),
         })),
         IntentKind::Password(work) => Some(Arc::new(password::Password(*work))),
-        IntentKind::Provision { .. } => in_state(state, None),
+        IntentKind::Provision { .. } => in_state(node.provision_state, None),
     }
 }
 
@@ -277,7 +277,7 @@ pub(super) fn of_request(
         | NodeRequest::Observed(_)
         | NodeRequest::Seen(_) => return None,
     };
-    let work = of_intent(&kind, node.provision_state)?;
+    let work = of_intent(&kind, node)?;
     Some((kind, work))
 }
 

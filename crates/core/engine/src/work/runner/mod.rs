@@ -676,7 +676,7 @@ impl Work {
         if self.kind.is_none() {
             self.deadline = ctx.now() + Duration::from_secs(u64::from(intent.limit_s));
         }
-        let Some(kind) = of_intent(&intent.kind, ctx.node.provision_state) else {
+        let Some(kind) = of_intent(&intent.kind, ctx.node) else {
             return self.close(Vec::new(), ctx);
         };
         self.kind = Some(kind.clone());
