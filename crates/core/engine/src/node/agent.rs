@@ -35,7 +35,7 @@ impl NodeCore {
         let has_new_data = ramdisk
             .is_changed_by(heartbeat)
             .map_err(|text| Refused::new(400, text))?;
-        self.contact.last_heartbeat = Some(context.now);
+        self.contact.record_heartbeat(context.now);
         self.contact.record_running(context, true);
         let node = &self.record;
         let accepts = |work: &Work| node.has_provision_lock() && work.accepts_agent(node);

@@ -28,6 +28,10 @@ const SESSION_FRESH: Duration = Duration::from_secs(10);
 /// used instead.
 const READING_FRESH: Duration = Duration::from_secs(1);
 
+/// For this time after a power request, a heartbeat can be a delayed one of the agent that the
+/// request has stopped. No machine boots a new agent sooner.
+const HEARTBEAT_DELAY_MAX: Duration = Duration::from_secs(30);
+
 /// The result of the last successful power state read.
 #[derive(Clone, Debug)]
 struct LastRead {
@@ -52,6 +56,8 @@ pub(crate) struct Contact {
     fenced: Option<Box<BmcWrite>>,
     /// When the deploy agent sent its last heartbeat; `None` if a command has been sent since.
     pub(crate) last_heartbeat: Option<Mono>,
+    /// When the last power command was sent, unless provision work has sent it.
+    pub(super) switched_at: Option<Mono>,
     /// Set while the machine boots the deploy agent, and after an agent was refused.
     pub(crate) boot: Option<Box<BootWatch>>,
     pub(crate) updates: Updates,
@@ -101,6 +107,12 @@ impl Contact {
             session: read.session.clone(),
             is_off: matches!(read.power, PowerReading::Off | PowerReading::PoweringOff),
         });
+    }
+
+    /// Notes a heartbeat as a sign that the agent is alive, unless it may be older than a restart.
+    pub(crate) fn record_heartbeat(&mut self, now: Mono) {
+        let is_new = |at: Mono| now.since(at) >= HEARTBEAT_DELAY_MAX;
+        self.last_heartbeat = self.switched_at.is_none_or(is_new).then_some(now);
     }
 
     /// Notes whether the machine is running now, which decides about a possible stop.

@@ -627,7 +627,7 @@ fn a_runbook_cleans_instead_of_what_the_agent_would_do() {
 /// Covers the option `fast_track`.
 #[test]
 fn the_agent_that_cleaned_a_machine_deploys_it_too_while_it_calls() {
-    for silence in [60, 400] {
+    for (silence, is_rebooted) in [(60, false), (400, false), (60, true)] {
         let mut world = World::deployable(|node| node.provision_state = ProvisionState::Manageable);
         world.settings.fast_track = Some(Duration::from_secs(300));
         let began = world.verb(Verb::Provide, json!({}));
@@ -642,6 +642,11 @@ fn the_agent_that_cleaned_a_machine_deploys_it_too_while_it_calls() {
             world.last_error()
         );
         assert_eq!(world.record().power_state, Some(PowerState::On));
+        if is_rebooted {
+            // The heartbeat was sent before the reboot, and arrives after it.
+            world.power(9, PowerRequest::Reboot);
+            world.advance(Duration::from_secs(10));
+        }
         world.send_heartbeat();
         assert_eq!(world.state(), ProvisionState::Available);
         world.advance(Duration::from_secs(silence));
@@ -650,7 +655,7 @@ fn the_agent_that_cleaned_a_machine_deploys_it_too_while_it_calls() {
         assert_eq!(began, Ok(NodeResponse::Accepted));
         world.advance(Duration::from_secs(5));
         let boots = world.operations().contains(&"insert virtual media");
-        assert_eq!(boots, silence > 300);
+        assert_eq!(boots, silence > 300 || is_rebooted);
         if boots {
             world.agent = Agent::default();
             world.send_heartbeat();

@@ -188,6 +188,9 @@ impl Work {
             return Transition::Save(changes);
         }
         ctx.contact.invalidate();
+        if matches!(pending.command, BmcCommand::Power(_)) {
+            ctx.contact.switched_at = (!ctx.node.has_provision_lock()).then(|| ctx.now());
+        }
         self.is_rebooting |= begins_reboot;
         self.repeat_stop_at = (pending.command == STOP).then(|| ctx.now() + STOP_SHOWS_WITHIN);
         // If the command fails, an update or a leak may be the reason, so a retry needs new checks.
