@@ -45,6 +45,9 @@ fn has_sessions(address: &str) -> bool {
 /// power-off that nobody requested.
 const STRAY_ONE_IN: u64 = 20;
 
+/// As long as the longest timeout of an ordinary call.
+const RETRANSMIT_AFTER: Duration = Duration::from_secs(4);
+
 impl FarmPort {
     /// Creates the client for a conductor process. `boot` counts the starts of the conductor on
     /// `host`.
@@ -186,6 +189,22 @@ impl FarmPort {
         }))
     }
 
+    /// A read with a budget of minutes. As in the real clients, a lost packet is sent again.
+    async fn read_patiently(
+        &self,
+        target: &BmcTarget,
+        mut left: Duration,
+    ) -> Result<Heard, BmcError> {
+        loop {
+            match self.read(target, left.min(RETRANSMIT_AFTER)).await {
+                Err(BmcError::Silent { .. }) if left > RETRANSMIT_AFTER => {
+                    left = left.saturating_sub(RETRANSMIT_AFTER);
+                }
+                result => return result,
+            }
+        }
+    }
+
     async fn send(
         &self,
         address: &str,
@@ -228,7 +247,7 @@ impl Machines for FarmPort {
             let address = address(target);
             match call {
                 Call::ReadPower | Call::LogIn => self.read(target, budget).await,
-                _ if call.reads_faults() => match self.read(target, budget).await? {
+                _ if call.reads_faults() => match self.read_patiently(target, budget).await? {
                     Heard::Power(read) => Ok(Heard::Faults(
                         vec![Sensor::of_part(SensorKind::Fan, "Cooling", read.health)].into(),
                     )),

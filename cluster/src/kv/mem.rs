@@ -122,6 +122,11 @@ impl MemDisk {
         self.content().fail_sync = true;
     }
 
+    /// Undoes [`Self::fail_next_sync`], unless that sync has failed already.
+    pub fn cancel_failure(&self) {
+        self.content().fail_sync = false;
+    }
+
     /// Sets how long a sync takes, also the one in progress. With `Duration::MAX` the disk hangs.
     pub fn set_sync_delay(&self, delay: Duration) {
         self.content().sync_delay = delay;

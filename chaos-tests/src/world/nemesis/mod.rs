@@ -167,6 +167,9 @@ impl Nemesis {
     pub fn heal(world: &mut World) {
         world.nemesis.active_mix = None;
         world.fleet().clear_breakpoints();
+        for disk in world.hosts().iter().filter_map(|host| world.disk(*host)) {
+            disk.cancel_failure();
+        }
         world.nemesis.trace.log("NEMESIS sleeps; all is undone");
         for undo in world.nemesis.undo.take_all() {
             Self::undo(world, &undo);
