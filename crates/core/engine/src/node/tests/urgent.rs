@@ -161,6 +161,25 @@ fn without_sessions_an_emergency_switches_at_once_and_undoes_a_late_start() {
     }
 }
 
+/// A fence has no time for a further wait.
+#[test]
+fn an_emergency_ends_when_its_repeated_power_off_shows_after_the_limit() {
+    let mut world = running_with_redfish();
+    (world.session, world.obeys) = (BmcSession::Unbound, false);
+    world.bmc = Ok(PowerReading::Off);
+    world.power(1, PowerRequest::On);
+    world.break_lock();
+    world.request(2, EMERGENCY);
+    world.advance(ON.limit());
+    world.bmc = Ok(PowerReading::On);
+    world.advance(SECOND * 8);
+    assert_eq!(world.commands, [ON, OFF]);
+    world.bmc = Ok(PowerReading::Off);
+    world.advance(SECOND * 2);
+    let node = world.record();
+    assert!(!node.is_locked() && node.unfenced.is_none() && world.error().is_none());
+}
+
 #[test]
 fn without_sessions_power_sync_enforces_a_stop_without_waiting() {
     let mut world = running_with_redfish();

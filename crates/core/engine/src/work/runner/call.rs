@@ -112,6 +112,12 @@ impl Poll {
         is_unobserved
     }
 
+    /// Returns how far errors, which are retried for `retries`, can extend the deadline. That is
+    /// never in the past, which would look like a pause.
+    fn last_deadline(self, retries: Duration, now: Mono) -> Mono {
+        (self.since + self.limit + retries).max(now)
+    }
+
     pub(super) fn time_left(self, now: Mono) -> Duration {
         self.deadline.since(now)
     }
@@ -320,7 +326,7 @@ impl Work {
                 // is not responding.
                 self.retry_delay(&error, ctx);
                 if let Some(retry) = &self.retry {
-                    let last = poll.since + poll.limit + retry.duration();
+                    let last = poll.last_deadline(retry.duration(), now);
                     poll.deadline = poll.deadline.max(retry.deadline).min(last);
                 }
             }
@@ -329,7 +335,7 @@ impl Work {
                     // The BMC responds again after errors. The machine could not be observed
                     // meanwhile, so restart the timeout of the power change, up to an overall
                     // limit.
-                    let last = poll.since + poll.limit + retry.duration();
+                    let last = poll.last_deadline(retry.duration(), now);
                     poll.deadline = last.min(now + poll.limit);
                 }
             }
@@ -500,6 +506,10 @@ mod tests {
         assert!(!poll.extend_if_unobserved(at(22)));
         assert!(poll.extend_if_unobserved(at(29)));
         assert!(!poll.is_expired(at(38)));
+        // An error after that pause is no further pause.
+        poll.next = PollNext::At(at(32));
+        poll.deadline = poll.last_deadline(Duration::from_secs(12), at(31));
+        assert!(!poll.extend_if_unobserved(at(31)));
     }
 
     #[test]

@@ -39,7 +39,7 @@ pub(super) enum Fencing {
 /// An emergency power-off does not wait for the time limit of the previous holder's command, and
 /// neither does power sync when it enforces one. Its own command cannot be announced yet, but the
 /// record still demands the same wait of the next holder. If the previous command can start the
-/// machine, the work waits afterwards, and then checks the machine again.
+/// machine, an emergency waits afterwards, and then checks the machine again.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum EarlyStop {
     No,
@@ -141,14 +141,22 @@ impl Work {
         Transition::Wait
     }
 
-    /// Returns to the wait after an [`EarlyStop`] if that is needed, and says whether it is.
-    pub(super) fn resume_fencing(&mut self, ctx: &WorkContext<'_>) -> bool {
+    /// Returns to the wait after an [`EarlyStop`] if that is needed, and says whether it is. Power
+    /// sync frees the lock instead, because it reads the machine again anyway.
+    pub(super) fn resume_fencing(&mut self, ctx: &mut WorkContext<'_>) -> bool {
         let previous = ctx.node.unfenced.as_ref();
         let may_start =
             previous.and_then(|write| write.command.leads_to()) == Some(PowerReading::On);
         let (EarlyStop::Running { deadline }, true) = (self.early_stop, may_start) else {
             return false;
         };
+        if deadline <= ctx.now() {
+            ctx.contact.mark_fenced(ctx.node);
+            return false;
+        }
+        if Initiator::of_lock(ctx.node) == Initiator::PowerSync {
+            return false;
+        }
         // Clearing `kind` makes `start` set a new deadline after the wait.
         (self.kind, self.deadline) = (None, Mono(u64::MAX));
         self.watch(deadline, ctx);
