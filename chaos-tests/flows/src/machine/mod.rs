@@ -265,6 +265,10 @@ impl Machine {
         self.failing_step.is_some()
     }
 
+    pub(crate) const fn now(&self) -> Mono {
+        self.now
+    }
+
     /// Lets time pass until `now`. Returns the heartbeat of its deploy agent, if one is due.
     pub fn advance(&mut self, now: Mono, node: &NodeRecord) -> Option<Heartbeat> {
         self.advance_power(now);

@@ -73,7 +73,7 @@ pub enum Bug {
     ForgetOrder,
     /// Power sync misses the start of a machine whose work is suspended.
     MissStartWhileWaiting,
-    /// A power-off that the BMC has dropped is not sent again.
+    /// A power-off that the BMC has dropped is not sent again for 100 s.
     StopOnce,
 }
 
@@ -129,7 +129,9 @@ impl Bug {
                 | (Self::DropStart, BmcCommand::Power(PowerAction::On)) => true,
                 (Self::StopOnce, BmcCommand::Power(PowerAction::Off)) => {
                     let dropped = Event::Command(Some(PowerAction::Off), Handling::Dropped);
-                    machine.journal().last().is_some_and(|one| one.1 == dropped)
+                    machine.journal().last().is_some_and(|(at, event)| {
+                        *event == dropped && machine.now().since(*at).as_secs() < 100
+                    })
                 }
                 (Self::NoRestart, BmcCommand::Power(PowerAction::Reset)) => {
                     machine.system(node) == System::Ramdisk
