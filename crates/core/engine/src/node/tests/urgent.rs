@@ -161,6 +161,32 @@ fn without_sessions_an_emergency_switches_at_once_and_undoes_a_late_start() {
     }
 }
 
+#[test]
+fn an_emergency_undoes_a_late_start_also_after_a_crash_or_a_broken_lock_during_its_wait() {
+    for interrupt in [World::rebuild, World::break_lock] {
+        let mut world = running_with_redfish();
+        world.commit(Command::RaiseLevel(baton_model::level::LEVEL));
+        (world.session, world.obeys) = (BmcSession::Unbound, false);
+        world.bmc = Ok(PowerReading::Off);
+        world.power(1, PowerRequest::On);
+        world.break_lock();
+        world.obeys = true;
+        world.request(2, EMERGENCY);
+        world.advance(SECOND * 5);
+        assert!(world.record().is_locked(), "the power-on can still arrive");
+        interrupt(&mut world);
+        world.advance(SECOND * 5);
+        world.bmc = Ok(PowerReading::On);
+        // An emergency whose lock was broken leaves the machine to power sync.
+        let is_watched = world.record().is_locked();
+        world.advance(SECOND * if is_watched { 3 } else { 120 });
+        assert_eq!(world.commands, [ON, OFF], "is watched: {is_watched}");
+        world.advance(ON.limit() + SECOND * 20);
+        assert_eq!(world.machine(), Ok(PowerReading::Off));
+        assert!(!world.record().is_locked());
+    }
+}
+
 /// A fence has no time for a further wait.
 #[test]
 fn an_emergency_ends_when_its_repeated_power_off_shows_after_the_limit() {

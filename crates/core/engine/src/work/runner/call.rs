@@ -2,6 +2,7 @@
 //! state, and handles the responses.
 
 use super::send::{START, START_SHOWS_WITHIN};
+use super::stall::has_passed_in_stall;
 use super::{RETRY_AFTER, Transition, Work, WorkContext, WorkState};
 use crate::interface::CallError;
 use crate::work::{Action, ActionResponse};
@@ -33,9 +34,6 @@ const JOB_POLL_MIN: Duration = Duration::from_secs(1);
 /// A wait for a power state without any reading in this last time gets this time once more. A
 /// working BMC responds sooner, so the process was probably paused.
 const UNOBSERVED_MAX: Duration = Duration::from_secs(10);
-
-/// A deadline that is noticed this late has passed during a pause of the process.
-const PAUSE_MIN: Duration = Duration::from_secs(1);
 
 /// Returns the delay before the next power state poll. `waited` is the time that has passed since
 /// the command, and `took` is the duration of the last poll, including its time in the queue.
@@ -105,7 +103,7 @@ impl Poll {
         let (PollNext::At(due) | PollNext::InFlight(_, due)) = self.next;
         let is_original = self.deadline == self.since + self.limit;
         let is_unobserved = is_original && now.since(due) >= UNOBSERVED_MAX
-            || now.since(self.deadline) >= PAUSE_MIN;
+            || has_passed_in_stall(self.deadline, now);
         if is_unobserved {
             self.deadline = now + UNOBSERVED_MAX;
         }
@@ -224,8 +222,8 @@ impl Work {
         }
         match &mut self.state {
             WorkState::Fencing(fencing) => {
-                let deadline = fencing.deadline();
-                self.on_fencing_result(deadline, result, ctx)
+                let fencing = *fencing;
+                self.on_fencing_result(fencing, result, ctx)
             }
             WorkState::Checking {
                 check,

@@ -20,35 +20,35 @@ use std::time::Duration;
 /// drift and packets that are still in flight when the limit passes.
 const WAIT_OUT_MARGIN: Duration = Duration::from_secs(5);
 
-/// The delay before a failed attempt to end a BMC session is retried, and between two reads of
-/// [`EarlyStop::Watching`].
+/// The delay before a failed attempt to end a BMC session is retried, and between two reads after
+/// an [`EarlyStop`].
 const FENCING_RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// The state of fencing. At `deadline`, the previous holder's command has expired and fencing is
 /// complete in any case.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Fencing {
-    /// The call that ends the BMC session, or a read of [`EarlyStop::Watching`], is in flight.
+    /// The call that ends the BMC session is in flight.
     InFlight { ticket: Ticket, deadline: Mono },
     /// That call is made again at `at`.
     Retry { at: Mono, deadline: Mono },
     /// The BMC session cannot be ended, so the new holder waits for the deadline.
     Waiting { deadline: Mono },
+    /// An [`EarlyStop`] has switched the machine off. The machine is read at `at`, and is switched
+    /// off again if it runs.
+    ReadDue { at: Mono, deadline: Mono },
+    /// That read is in flight.
+    Reading { ticket: Ticket, deadline: Mono },
 }
 
 /// An emergency power-off does not wait for the time limit of the previous holder's command, and
 /// neither does power sync when it enforces one. Its own command cannot be announced yet, but the
 /// record still demands the same wait of the next holder. If the previous command can start the
 /// machine, an emergency waits afterwards, and then checks the machine again.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum EarlyStop {
-    No,
-    /// The machine is being switched off. Fencing would be complete at `deadline`.
-    Running {
-        deadline: Mono,
-    },
-    /// The machine is off. It is read during the wait, and switched off again if it runs.
-    Watching,
+#[derive(Clone, Copy, Debug)]
+pub(super) struct EarlyStop {
+    /// When fencing would be complete.
+    deadline: Mono,
 }
 
 /// Whether the work is the power-off of an emergency or a fence, or enforces one.
@@ -58,7 +58,7 @@ fn may_stop_early(ctx: &WorkContext<'_>) -> bool {
     ctx.is_urgent
         || Initiator::of_lock(node) == Initiator::PowerSync
             && node.intent.as_deref().is_some_and(is_off)
-            && (node.must_stay_off() || node.is_protected_by(ProtectionKind::EmergencyStop))
+            && node.is_protected_by(ProtectionKind::EmergencyStop)
 }
 
 impl Fencing {
@@ -66,15 +66,17 @@ impl Fencing {
         match self {
             Self::InFlight { deadline, .. }
             | Self::Retry { deadline, .. }
-            | Self::Waiting { deadline } => deadline,
+            | Self::Waiting { deadline }
+            | Self::ReadDue { deadline, .. }
+            | Self::Reading { deadline, .. } => deadline,
         }
     }
 
     /// Returns when the timer must fire next.
     pub(super) fn wake_at(self) -> Mono {
         match self {
-            Self::Retry { at, deadline } => at.min(deadline),
-            Self::InFlight { deadline, .. } | Self::Waiting { deadline } => deadline,
+            Self::Retry { at, deadline } | Self::ReadDue { at, deadline } => at.min(deadline),
+            Self::InFlight { .. } | Self::Waiting { .. } | Self::Reading { .. } => self.deadline(),
         }
     }
 }
@@ -106,12 +108,9 @@ impl Work {
                 ctx.log(LogEvent::FenceWaitEnded { session });
                 return self.after_fencing(ctx);
             }
-            Fencing::Retry { at, .. } if self.early_stop == EarlyStop::Watching => {
-                if now < at {
-                    return Transition::Wait;
-                }
+            Fencing::ReadDue { at, .. } if at <= now => {
                 let ticket = ctx.call(Call::ReadPower);
-                Fencing::InFlight { ticket, deadline }
+                Fencing::Reading { ticket, deadline }
             }
             Fencing::Retry { .. } if session == BmcSession::Unbound => {
                 Fencing::Waiting { deadline }
@@ -132,10 +131,9 @@ impl Work {
     fn continue_fencing(&mut self, next: Fencing, ctx: &mut WorkContext<'_>) -> Transition {
         if let Fencing::Waiting { deadline } = next
             && may_stop_early(ctx)
-            && self.early_stop == EarlyStop::No
+            && self.early_stop.is_none()
         {
-            self.early_stop = EarlyStop::Running { deadline };
-            return self.start(ctx);
+            return self.stop_early(deadline, ctx);
         }
         self.state = WorkState::Fencing(next);
         Transition::Wait
@@ -147,7 +145,7 @@ impl Work {
         let previous = ctx.node.unfenced.as_ref();
         let may_start =
             previous.and_then(|write| write.command.leads_to()) == Some(PowerReading::On);
-        let (EarlyStop::Running { deadline }, true) = (self.early_stop, may_start) else {
+        let (Some(EarlyStop { deadline }), true) = (self.early_stop, may_start) else {
             return false;
         };
         if deadline <= ctx.now() {
@@ -165,21 +163,26 @@ impl Work {
 
     fn watch(&mut self, deadline: Mono, ctx: &WorkContext<'_>) {
         let at = ctx.now() + FENCING_RETRY_DELAY;
-        self.early_stop = EarlyStop::Watching;
-        self.state = WorkState::Fencing(Fencing::Retry { at, deadline });
+        self.early_stop = None;
+        self.state = WorkState::Fencing(Fencing::ReadDue { at, deadline });
     }
 
-    /// Handles the response to the call of `Fencing::InFlight`.
+    fn stop_early(&mut self, deadline: Mono, ctx: &mut WorkContext<'_>) -> Transition {
+        self.early_stop = Some(EarlyStop { deadline });
+        self.start(ctx)
+    }
+
+    /// Handles the response to the call that is in flight.
     pub(super) fn on_fencing_result(
         &mut self,
-        deadline: Mono,
+        fencing: Fencing,
         result: Result<CallResponse, CallError>,
         ctx: &mut WorkContext<'_>,
     ) -> Transition {
-        if self.early_stop == EarlyStop::Watching {
+        let deadline = fencing.deadline();
+        if let Fencing::Reading { .. } = fencing {
             if matches!(result, Ok(CallResponse::Power(read)) if read.power != PowerReading::Off) {
-                self.early_stop = EarlyStop::Running { deadline };
-                return self.start(ctx);
+                return self.stop_early(deadline, ctx);
             }
             self.watch(deadline, ctx);
             return Transition::Wait;

@@ -216,7 +216,7 @@ pub(crate) struct Work {
     /// The checks that have failed without stopping the work, for the node's history.
     warnings: Vec<Box<str>>,
     /// The progress of an emergency power-off that has not waited for fencing.
-    early_stop: EarlyStop,
+    early_stop: Option<EarlyStop>,
     /// The HTTP status for the caller if the work fails.
     status: u16,
     /// The caller that waits for the end of the work, and then gets `outcome`.
@@ -292,7 +292,7 @@ impl Work {
             retry: None,
             last_response: None,
             warnings: Vec::new(),
-            early_stop: EarlyStop::No,
+            early_stop: None,
             status: 500,
             caller,
             outcome: Ok(NodeResponse::Done),
@@ -398,7 +398,9 @@ impl Work {
     /// Whether the work waits for the response with this ticket.
     pub(crate) fn awaits(&self, ticket: Ticket) -> bool {
         match &self.state {
-            WorkState::Fencing(Fencing::InFlight { ticket: asked, .. })
+            WorkState::Fencing(
+                Fencing::InFlight { ticket: asked, .. } | Fencing::Reading { ticket: asked, .. },
+            )
             | WorkState::Checking { ticket: asked, .. }
             | WorkState::Sent { ticket: asked, .. }
             | WorkState::FinalPowerRead { ticket: asked, .. }
@@ -471,13 +473,10 @@ impl Work {
             WorkState::Sending { .. } | WorkState::Fencing(_) if self.awaits_lease => {
                 "the leader to renew the session of this conductor"
             }
-            WorkState::Fencing(fencing)
-                if matches!(fencing, Fencing::Waiting { .. })
-                    || self.early_stop == EarlyStop::Watching =>
-            {
-                "the timeout of a command of the former conductor"
+            WorkState::Fencing(Fencing::InFlight { .. } | Fencing::Retry { .. }) => {
+                "the BMC to close the session of the former conductor"
             }
-            WorkState::Fencing(_) => "the BMC to close the session of the former conductor",
+            WorkState::Fencing(_) => "the timeout of a command of the former conductor",
             WorkState::Calling { reason, .. } if !reason.is_empty() => return reason.clone(),
             WorkState::Calling {
                 call: Call::Provision(call),

@@ -2,7 +2,6 @@
 //! together with the id of an open BMC session. The command is sent only in that session, so the
 //! next holder of the node's lock can block a late command by ending the session (*fencing*).
 
-use super::former_session::EarlyStop;
 use super::pending::{PendingCommand, Progress};
 use super::{
     LEASE_POLL, MAINTENANCE_CHECK_INTERVAL, RETRY_AFTER, Transition, Work, WorkContext, WorkState,
@@ -102,7 +101,7 @@ impl Work {
     /// - This conductor's lease (its time-limited right to manage nodes) is valid.
     /// - For a start, the node has no possible stop.
     /// - All checks have been made, of which the first opens a BMC session.
-    /// - The command has been announced with that session, unless it is an [`EarlyStop`].
+    /// - The command has been announced with that session, unless it is an early stop.
     ///
     /// Otherwise makes a check, announces the command, waits or fails.
     pub(super) fn send(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
@@ -171,7 +170,7 @@ impl Work {
         // an announcement counts only if the record also shows that fencing is complete.
         let is_announced = ctx.node.unfenced.is_none()
             && intent.is_some_and(|intent| intent.write.as_ref() == Some(&write));
-        if !is_announced && !matches!(self.early_stop, EarlyStop::Running { .. }) {
+        if !is_announced && self.early_stop.is_none() {
             let mut changes = Vec::from_iter(ctx.contact.fenced_change(ctx.node));
             // Store the boot device so that it is set again before each start. But do not store it
             // while a ramdisk is being booted, or the ramdisk's boot device would also be set when

@@ -16,6 +16,11 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// stays within the 5 s in which the manual lets baton miss an update.
 const LONG: Duration = Duration::from_secs(3);
 
+/// Whether a deadline is noticed so late that it has passed during a stall.
+pub(super) fn has_passed_in_stall(deadline: Mono, now: Mono) -> bool {
+    now.since(deadline) >= PROBE_INTERVAL
+}
+
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Stall {
     total: Duration,
