@@ -79,6 +79,9 @@ QUICK = [
     Sequence("stop api-403 on wait start refresh compare api-up", "race_window=5"),
     Sequence("stop api-403 on refresh compare api-up", "race_window=5"),
     Sequence("api-403 stop start wait refresh compare stop api-up", "race_window=5"),
+    # The comparison stops no server whose BMC is dark, so baton need not ask Nova.
+    Sequence("api-403 dark stop bmc-back api-up", "race_window=5"),
+    Sequence("api-403 power-cut stop bmc-back api-up", "race_window=5"),
     # Nova compares between an event and its read-back.
     Sequence("stop wait refresh button compare wait stop", READ_BACK),
     Sequence("stop wait refresh button wait stop", READ_BACK),

@@ -374,6 +374,29 @@ async fn only_a_tenant_decides_about_a_held_node() {
 }
 
 #[tokio::test]
+async fn a_stop_of_unknown_origin_ends_a_hold_only_if_nova_cannot_have_seen_the_machine_off() {
+    for (state, reason, caller) in [
+        (None, HoldReason::Outage, Caller::Program),
+        (None, HoldReason::Brake, Caller::Compute),
+        (Some(PowerState::Off), HoldReason::Outage, Caller::Compute),
+    ] {
+        let (world, node) = known_to_nova(Some("nova"), PowerState::On).await;
+        let (cause, notify) = (PowerCause::Sync, true);
+        let held = Held::new(PowerState::On, reason, WallMs(0));
+        let changes = vec![
+            NodeChange::Power {
+                state,
+                cause,
+                notify,
+            },
+            NodeChange::Hold(held.into()),
+        ];
+        world.cluster.act(node, changes);
+        assert_eq!(stop(&world, "nova", None).await, (202, Some(caller)));
+    }
+}
+
+#[tokio::test]
 async fn a_change_by_nova_itself_ends_the_hiding() {
     let (world, node) = known_to_nova(Some("nova"), PowerState::Off).await;
     world.cluster.act(node, change(PowerState::On));

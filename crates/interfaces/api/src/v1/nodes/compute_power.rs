@@ -6,6 +6,7 @@ use crate::http::call::Call;
 use crate::http::error::ApiError;
 use baton_model::command::Command;
 use baton_model::level::Feature;
+use baton_model::node::held::HoldReason;
 use baton_model::node::power::{Caller, PowerCause, PowerRequest, PowerState};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::verdict::{Action, Facts, Initiator};
@@ -28,8 +29,14 @@ pub(super) fn caller(
     };
     let verdict = facts.decide(node, Initiator::Compute, Action::Power(request));
     verdict.into_result()?;
+    // The comparison stops no server whose machine was last seen running before its BMC fell silent.
+    let is_tenant = author == Some(StopAuthor::Tenant)
+        || request.target() == PowerState::Off
+            && node.power_state.is_none()
+            && node.is_held_for(HoldReason::Outage)
+            && cluster.state().has(Feature::ComparisonStops);
     // Unlike Nova, a program has a power state of its own, so its request ends a hold.
-    let ends_hold = author == Some(StopAuthor::Tenant)
+    let ends_hold = is_tenant
         && node.is_held_expecting(PowerState::On)
         && cluster.state().has(Feature::Protections);
     Ok(if ends_hold {
