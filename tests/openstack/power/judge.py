@@ -11,7 +11,7 @@ from sequences import API_FAULTS, BMC_FAULTS, OPERATOR, TENANT, Sequence
 
 EXCUSES = {
     "overlap": "An operator acted while Nova had not finished a tenant's request, so either may win.",
-    "unattributed-stop": "baton could not ask Nova who was behind a stop, so it had only `race_window` to go by.",
+    "unattributed-stop": "baton could not ask Nova who was behind a stop, so it went by `race_window` or kept a hold.",
     "self-start": "baton accepts a start that happened while the BMC was dark, except after an emergency stop.",
 }
 DEFAULT_RACE_WINDOW = 600
@@ -74,6 +74,8 @@ class Judge:
         self.may_go_off = False
         # The step in which the machine came on without a tenant, while Nova could not be told.
         self.untold_start: Record | None = None
+        # Whether the BMC has last shown the machine off although it should run, so that it may be held.
+        self.is_seen_off = False
 
     def judge(self, records: list[Record]) -> Verdict:
         for record in records:
@@ -109,7 +111,7 @@ class Judge:
             self.request = record
 
     def follow_stops(self, record: Record) -> None:
-        """Finds the stops about which baton could not ask Nova, and that `race_window` decides wrongly."""
+        """Finds the stops about which baton could not ask Nova, and that it cannot decide rightly."""
         if record.after.stops_by_comparison > record.before.stops_by_comparison:
             self.comparison = record
         if not record.faults & API_FAULTS.keys():
@@ -123,12 +125,14 @@ class Judge:
                 # Nova stops an `active` server whose machine runs only if baton has misled it.
                 if found.power == "off" or not (is_protected or found.vm_state == "active"):
                     self.excuse = self.excuse or "unattributed-stop"
-            if start and self.request and self.request.step in ("stop", "failing-stop"):
+            if self.request and self.request.step in ("stop", "failing-stop") and (start or self.is_seen_off):
                 self.excuse = self.excuse or "unattributed-stop"
             if any(edge["edge"] == "on" for edge in self.edges_between(record.before, record.after)):
                 self.untold_start = None if self.request else record
         if not record.after.task_state:
             self.comparison = None
+        if not record.faults & BMC_FAULTS.keys() and not self.request:
+            self.is_seen_off = (record.after.power, self.wanted) == ("off", "on")
 
     def follow_self_start(self, record: Record) -> None:
         request = self.last_request

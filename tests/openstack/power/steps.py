@@ -102,6 +102,8 @@ class Run:
         before = self.records[-1].after if self.records else self.state()
         if step in GLOBAL:
             self.global_steps.barrier.wait()
+        elif step in ("button", "shutdown") and not self.faults & BMC_FAULTS.keys():
+            self.await_good_sync()
         self.trace(f"STEP {word}")
         events = self.server.events.received
         self.faults = faults_after(step, self.faults)
@@ -200,6 +202,15 @@ class Run:
             return not node["fault"] and node["power_state"] == f"power {self.power()}"
 
         must("baton to notice the machine's state", has_noticed)
+
+    def await_good_sync(self) -> None:
+        """baton gives up after `power_state_sync_max_retries` corrections in a row, and that is 1 here."""
+
+        def is_good() -> bool:
+            live = self.site.admin("GET", f"/nodes/{self.server.node}")["live"]
+            return bool(live) and not live["sync_failures"]
+
+        until(is_good, WAIT)
 
     def await_event(self, received: int) -> None:
         """Waits until Nova has got a waiting event, but not for the read-back."""
