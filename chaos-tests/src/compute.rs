@@ -54,6 +54,8 @@ pub struct ReceivedEvent {
     /// Whether that check has found the server in another state, or the node has had another owner
     /// meanwhile. The sender then has a reason to repeat the event.
     pub is_unconfirmed: bool,
+    /// Whether a conductor has read the server since this event.
+    pub is_read_since: bool,
 }
 
 struct Item {
@@ -217,8 +219,11 @@ impl Inner {
     fn read(&mut self, from: ProcessId, id: Uuid) -> Option<Server> {
         let server = self.servers.get(&id)?;
         let last = self.received.get_mut(&id).and_then(|all| all.last_mut());
-        if let Some(event) = last.filter(|event| event.is_read_back && event.from == from) {
-            event.is_unconfirmed |= server.record.is_on() != Some(event.state == PowerState::On);
+        if let Some(event) = last {
+            event.is_read_since = true;
+            event.is_unconfirmed |= event.is_read_back
+                && event.from == from
+                && server.record.is_on() != Some(event.state == PowerState::On);
         }
         Some(server.clone())
     }
@@ -270,6 +275,7 @@ impl Inner {
                         is_acknowledged: false,
                         is_read_back: item.is_read_back,
                         is_unconfirmed: false,
+                        is_read_since: false,
                     });
                 }
                 let received = places;

@@ -1,11 +1,15 @@
 //! Nova receives every power change: the events of each instance arrive in order, a process never
 //! repeats an acknowledged event unless its read-back has failed or was interrupted, and the last
 //! event has the recorded state.
+//!
+//! After a stop by the comparison, the notifier reads the server first, and sends no event while
+//! Nova runs a task or has the state already (ADR 73). The server must then have that state.
 
 use super::{moment, short};
 use crate::compute::ReceivedEvent;
 use crate::world::World;
 use crate::world::process::instance_of;
+use baton_model::node::power::PowerState;
 
 pub(super) fn check(world: &World) -> Vec<String> {
     let received = world.nova().received();
@@ -32,7 +36,13 @@ pub(super) fn check(world: &World) -> Vec<String> {
         let recorded = recorded.filter(|record| record.instance_uuid == Some(instance_of(*node)));
         let recorded = recorded.and_then(|record| record.power_state);
         let last = all.last().map(|event| event.state);
-        if recorded.is_some() && last != recorded {
+        let is_on = world.nova().with_servers(|servers| {
+            let server = servers.get(&instance_of(*node))?;
+            server.record.is_on()
+        });
+        let is_needless = all.last().is_some_and(|event| event.is_read_since)
+            && is_on == recorded.map(|state| state == PowerState::On);
+        if recorded.is_some() && last != recorded && !is_needless {
             wrong.push(format!(
                 "compute heard last that node {} is {last:?}, and it is {recorded:?}",
                 short(*node)

@@ -64,11 +64,12 @@ impl World {
     }
 
     /// Whether every host is a Raft voter and has applied all log entries, so that losing one disk
-    /// loses no committed data.
+    /// loses no committed data. A host whose removal has been requested does not count.
     #[must_use]
     pub fn is_whole(&self) -> bool {
         let conductors = self.conductors();
         let everybody = conductors.len() == self.hosts.len()
+            && std::sync::Arc::strong_count(&self.removals) == 1
             && !self
                 .hosts
                 .values()

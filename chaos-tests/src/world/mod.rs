@@ -82,6 +82,8 @@ pub struct World {
     operators: Rng,
     /// When the service manager of a host starts its conductor again.
     restarts: BTreeMap<Host, u64>,
+    /// Each request to remove a member holds a clone until it ends.
+    removals: Arc<()>,
     leases: Leases,
 }
 
@@ -161,6 +163,7 @@ impl World {
             to_be_drained: BTreeSet::new(),
             operators: chance.child("operators"),
             restarts: BTreeMap::new(),
+            removals: Arc::default(),
             leases: Leases::default(),
             randomness: chance,
             hosts,

@@ -7,6 +7,7 @@ use baton_cluster::Cluster;
 use baton_model::command::{Command, DrainOrder};
 use baton_model::ids::ConductorId;
 use baton_model::port::cluster::Members;
+use std::sync::Arc;
 
 impl World {
     /// Proposes a drain or an undrain for each host whose state differs from `to_be_drained`.
@@ -58,7 +59,9 @@ impl World {
             .filter_map(|(_, process)| Some((process, process.conductor()?)))
             .next()
             .ok_or("nobody else runs")?;
+        let removal = Arc::clone(&self.removals);
         process.spawn(async move {
+            let _removal = removal;
             let members: &dyn Members = &conductor.cluster;
             drop(members.remove(gone, true).await);
         });
