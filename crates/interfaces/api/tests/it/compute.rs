@@ -375,14 +375,15 @@ async fn only_a_tenant_decides_about_a_held_node() {
 
 #[tokio::test]
 async fn a_stop_of_unknown_origin_ends_a_hold_only_if_nova_cannot_have_seen_the_machine_off() {
-    for (state, reason, caller) in [
-        (None, HoldReason::Outage, Caller::Program),
-        (None, HoldReason::Brake, Caller::Compute),
-        (Some(PowerState::Off), HoldReason::Outage, Caller::Compute),
+    let (on, off) = (PowerState::On, PowerState::Off);
+    for (before, state, caller) in [
+        (on, None, Caller::Program),
+        (off, None, Caller::Compute),
+        (on, Some(off), Caller::Compute),
     ] {
-        let (world, node) = known_to_nova(Some("nova"), PowerState::On).await;
+        let (world, node) = known_to_nova(Some("nova"), before).await;
         let (cause, notify) = (PowerCause::Sync, true);
-        let held = Held::new(PowerState::On, reason, WallMs(0));
+        let held = Held::new(on, HoldReason::Outage, WallMs(0));
         let changes = vec![
             NodeChange::Power {
                 state,

@@ -6,7 +6,6 @@ use crate::http::call::Call;
 use crate::http::error::ApiError;
 use baton_model::command::Command;
 use baton_model::level::Feature;
-use baton_model::node::held::HoldReason;
 use baton_model::node::power::{Caller, PowerCause, PowerRequest, PowerState};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::verdict::{Action, Facts, Initiator};
@@ -29,12 +28,8 @@ pub(super) fn caller(
     };
     let verdict = facts.decide(node, Initiator::Compute, Action::Power(request));
     verdict.into_result()?;
-    // The comparison stops no server whose machine was last seen running before its BMC fell silent.
     let is_tenant = author == Some(StopAuthor::Tenant)
-        || request.target() == PowerState::Off
-            && node.power_state.is_none()
-            && node.is_held_for(HoldReason::Outage)
-            && cluster.state().has(Feature::ComparisonStops);
+        || request.target() == PowerState::Off && fell_silent_while_running(cluster, node);
     // Unlike Nova, a program has a power state of its own, so its request ends a hold.
     let ends_hold = is_tenant
         && node.is_held_expecting(PowerState::On)
@@ -44,6 +39,17 @@ pub(super) fn caller(
     } else {
         Caller::Compute
     })
+}
+
+/// Whether the BMC is silent, and has last shown the machine running. The comparison stops no such
+/// server. Only the last power event tells whether Nova may have seen the machine off meanwhile.
+fn fell_silent_while_running(cluster: &Cluster, node: &NodeRecord) -> bool {
+    let state = cluster.state();
+    let event = node.instance_uuid.and_then(|id| state.event_of(id));
+    node.power_state.is_none()
+        && state.has(Feature::ComparisonStops)
+        && cluster.notifier.is_sending()
+        && event.is_none_or(|event| event.state == PowerState::On)
 }
 
 /// Returns who is behind the request, if it is a stop by Nova, and Nova says so.
