@@ -326,7 +326,10 @@ class Server:
         else:
             request = wsgi.Request.blank(f"/servers/{self.id}", method="DELETE")
         response = self.nova.respond(request, TENANT)
-        # Nova responds with 409 if the action does not suit the server's state.
+        # Nova responds with 409 if the action does not suit the server's state, and with this error if
+        # a power event has changed that state meanwhile.
+        if "UnexpectedTaskStateError" in response.text:
+            return False
         if response.status_int not in (202, 204, 409):
             raise RuntimeError(f"Nova's API responds with {response.status}: {response.text}")
         return bool(response.status_int != 409)
