@@ -86,6 +86,9 @@ QUICK = [
     Sequence("stop wait refresh button compare wait stop", READ_BACK),
     Sequence("stop wait refresh button wait stop", READ_BACK),
     Sequence("stop refresh start compare off", READ_BACK),
+    # A tenant wants a machine to run that is held because it is unexpectedly on.
+    Sequence("stop button reboot", READ_BACK),
+    Sequence("stop events-late button start events-arrive", READ_BACK),
     # The requests of a tenant.
     Sequence("stop start reboot hard-reboot delete"),
     Sequence("failing-stop"),

@@ -68,10 +68,25 @@ impl NodeRecord {
             && !self.is_held_expecting(PowerState::Off)
     }
 
-    /// Updates `is_stop_requested` for an accepted request.
+    /// Updates `is_stop_requested` for an accepted request. A start also ends a hold that would
+    /// switch the machine off: Nova starts a machine only for a tenant.
     pub(crate) fn note_stop_request(&mut self, work: &IntentKind) {
         match *work {
-            _ if work.asks_for_start() => self.is_stop_requested = false,
+            _ if work.asks_for_start() => {
+                self.is_stop_requested = false;
+                let is_tenant = matches!(
+                    work,
+                    IntentKind::Power {
+                        caller: Some(Caller::Compute),
+                        ..
+                    }
+                );
+                self.held.take_if(|held| {
+                    is_tenant
+                        && held.expected == PowerState::Off
+                        && held.reason != HoldReason::Restore
+                });
+            }
             // It may come from Nova's comparison, which only follows the machine.
             IntentKind::Power {
                 caller: Some(Caller::Compute),

@@ -215,6 +215,24 @@ fn a_tenant_starts_and_reboots_a_held_machine() {
 }
 
 #[test]
+fn resume_does_not_stop_a_held_machine_that_its_tenant_has_started_or_rebooted() {
+    for request in [PowerRequest::On, PowerRequest::Reboot] {
+        let mut world = running();
+        world.commit(Command::RaiseLevel(baton_model::level::LEVEL));
+        assert_eq!(world.nova_requests(PowerRequest::Off), 202);
+        world.hold(None);
+        world.bmc = Ok(PowerReading::On);
+        world.interval();
+        assert_eq!(world.held_for(), Some(HoldReason::Hold));
+        assert_eq!(world.nova_requests(request), 202);
+        world.decide(CorrectionsCommand::Resume(vec![NODE]));
+        world.interval();
+        assert_eq!(world.machine(), Ok(PowerReading::On), "{request}");
+        assert_eq!(world.record().held, None);
+    }
+}
+
+#[test]
 fn without_the_brake_every_machine_is_corrected_as_in_ironic() {
     let mut world = running();
     world.others_differ(0..9);
