@@ -7,8 +7,9 @@ use crate::scenario;
 use baton_flows::judge::Excuses;
 use baton_flows::sequences::seed as sequences;
 use std::fmt;
-use std::panic::catch_unwind;
+use std::io::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
@@ -18,6 +19,13 @@ const SEQUENCES: u32 = 150;
 
 /// A run ends after this many failures: one bug is in all of them, and shrinking is slow.
 const FAILURES_MAX: usize = 20;
+
+/// A part fails if it has no result after this time. The largest plan takes about 20 s on a free
+/// core, and shrinking repeats it up to 30 times.
+const PART_LIMIT: Duration = Duration::from_secs(15 * 60);
+
+/// A line of progress is printed after this many seeds: about once a minute on two cores.
+const PROGRESS_SEEDS: u64 = 100;
 
 /// One half of a seed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
@@ -71,8 +79,24 @@ pub struct Tally {
     shows_traces: bool,
 }
 
-/// Returns the excuses, and the summary and the trace of each violation.
-fn run_part(seed: u64, part: Part) -> (Excuses, Vec<(String, String)>) {
+/// The excuses of a part, and the summary and the trace of each violation.
+type Outcome = (Excuses, Vec<(String, String)>);
+
+/// Runs a part in a thread of its own, so that a panic or a hang is a failure of its seed. A thread
+/// that hangs runs until the process exits.
+fn run_bounded(limit: Duration, part: impl FnOnce() -> Outcome + Send + 'static) -> Outcome {
+    let (sender, receiver) = mpsc::channel();
+    std::thread::spawn(move || sender.send(part()));
+    receiver.recv_timeout(limit).unwrap_or_else(|error| {
+        let summary = match error {
+            RecvTimeoutError::Timeout => format!("no result after {} s", limit.as_secs()),
+            RecvTimeoutError::Disconnected => "a panic".to_owned(),
+        };
+        (Excuses::default(), vec![(summary, String::new())])
+    })
+}
+
+fn run_part(seed: u64, part: Part) -> Outcome {
     if part == Part::Sequences {
         let plan = sequences::Plan::of(seed);
         let (excuses, failures) = plan.run(SEQUENCES, None);
@@ -114,21 +138,25 @@ pub fn run(arguments: &Arguments) -> Tally {
             let seed = first.wrapping_add(number);
             let parts = [Part::Sequences, Part::Cluster].into_iter();
             for part in parts.filter(|part| arguments.only.is_none_or(|only| only == *part)) {
-                let result = catch_unwind(|| run_part(seed, part));
-                let panic = || vec![("a panic".to_owned(), String::new())];
-                let (excuses, failures) = result.unwrap_or_else(|_| (Excuses::default(), panic()));
+                let (excuses, failures) = run_bounded(PART_LIMIT, move || run_part(seed, part));
                 let mut tally = lock();
                 tally.excuses.extend(excuses);
-                tally
-                    .failures
-                    .extend(failures.into_iter().map(|(summary, trace)| Failure {
+                for (summary, trace) in failures {
+                    drop(writeln!(std::io::stderr(), "seed {seed} has failed"));
+                    tally.failures.push(Failure {
                         seed,
                         part,
                         summary,
                         trace,
-                    }));
+                    });
+                }
             }
-            lock().seeds += 1;
+            let mut tally = lock();
+            tally.seeds += 1;
+            if tally.seeds.is_multiple_of(PROGRESS_SEEDS) {
+                let (seeds, seconds) = (tally.seeds, began.elapsed().as_secs());
+                drop(writeln!(std::io::stderr(), "{seeds} seeds in {seconds} s"));
+            }
         }
     };
     std::thread::scope(|scope| {
@@ -170,5 +198,19 @@ impl fmt::Display for Tally {
             self.took.as_secs(),
             self.failures.len()
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_part_that_hangs_or_panics_has_failed() {
+        let (_sender, never) = mpsc::channel();
+        let (_, failures) = run_bounded(Duration::ZERO, move || never.recv().unwrap());
+        assert_eq!(failures[0].0, "no result after 0 s");
+        let (_, failures) = run_bounded(PART_LIMIT, || panic!("a bug"));
+        assert_eq!(failures[0].0, "a panic");
     }
 }
