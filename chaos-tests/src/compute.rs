@@ -54,8 +54,8 @@ pub struct ReceivedEvent {
     /// Whether that check has found the server in another state, or the node has had another owner
     /// meanwhile. The sender then has a reason to repeat the event.
     pub is_unconfirmed: bool,
-    /// Whether a conductor has read the server since this event.
-    pub is_read_since: bool,
+    /// Whether a notifier has read the server since, because of a stop by the comparison.
+    pub is_read_after_stop: bool,
 }
 
 struct Item {
@@ -219,11 +219,8 @@ impl Inner {
     fn read(&mut self, from: ProcessId, id: Uuid) -> Option<Server> {
         let server = self.servers.get(&id)?;
         let last = self.received.get_mut(&id).and_then(|all| all.last_mut());
-        if let Some(event) = last {
-            event.is_read_since = true;
-            event.is_unconfirmed |= event.is_read_back
-                && event.from == from
-                && server.record.is_on() != Some(event.state == PowerState::On);
+        if let Some(event) = last.filter(|event| event.is_read_back && event.from == from) {
+            event.is_unconfirmed |= server.record.is_on() != Some(event.state == PowerState::On);
         }
         Some(server.clone())
     }
@@ -275,7 +272,7 @@ impl Inner {
                         is_acknowledged: false,
                         is_read_back: item.is_read_back,
                         is_unconfirmed: false,
-                        is_read_since: false,
+                        is_read_after_stop: false,
                     });
                 }
                 let received = places;
@@ -356,6 +353,14 @@ impl NovaPort {
         Ok(vec![ItemResult(200); receive(response).await?])
     }
 
+    fn note_read(&self, server: Uuid) {
+        let cause = self.state.read().outbox_of(server).map(|event| event.cause);
+        let received = &mut self.nova.inner().received;
+        if let Some(event) = received.get_mut(&server).and_then(|all| all.last_mut()) {
+            event.is_read_after_stop |= cause == Some(PowerCause::Comparison);
+        }
+    }
+
     async fn read(&self, servers: Vec<Uuid>) -> Result<Vec<Option<Server>>, ComputeError> {
         let (reply, response) = oneshot::channel();
         self.nova.inner().send(Event::Read {
@@ -424,8 +429,11 @@ impl Compute for NovaPort {
         servers: &'a [Uuid],
     ) -> BoxFuture<'a, Result<Vec<ServerPower>, ComputeError>> {
         Box::pin(async move {
-            let servers = self.read(servers.to_vec()).await?;
-            Ok(servers.into_iter().map(power_of).collect())
+            let found = self.read(servers.to_vec()).await?;
+            for server in servers {
+                self.note_read(*server);
+            }
+            Ok(found.into_iter().map(power_of).collect())
         })
     }
 

@@ -40,7 +40,7 @@ pub(super) fn check(world: &World) -> Vec<String> {
             let server = servers.get(&instance_of(*node))?;
             server.record.is_on()
         });
-        let is_needless = all.last().is_some_and(|event| event.is_read_since)
+        let is_needless = all.last().is_some_and(|event| event.is_read_after_stop)
             && is_on == recorded.map(|state| state == PowerState::On);
         if recorded.is_some() && last != recorded && !is_needless {
             wrong.push(format!(

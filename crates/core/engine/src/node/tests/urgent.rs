@@ -163,7 +163,9 @@ fn without_sessions_an_emergency_switches_at_once_and_undoes_a_late_start() {
 
 #[test]
 fn an_emergency_undoes_a_late_start_also_after_a_crash_or_a_broken_lock_during_its_wait() {
-    for interrupt in [World::rebuild, World::break_lock] {
+    // An emergency whose lock was broken leaves the machine to power sync.
+    let cases: [(fn(&mut World), _); 2] = [(World::rebuild, 3), (World::break_lock, 120)];
+    for (interrupt, seconds) in cases {
         let mut world = running_with_redfish();
         world.commit(Command::RaiseLevel(baton_model::level::LEVEL));
         (world.session, world.obeys) = (BmcSession::Unbound, false);
@@ -177,10 +179,8 @@ fn an_emergency_undoes_a_late_start_also_after_a_crash_or_a_broken_lock_during_i
         interrupt(&mut world);
         world.advance(SECOND * 5);
         world.bmc = Ok(PowerReading::On);
-        // An emergency whose lock was broken leaves the machine to power sync.
-        let is_watched = world.record().is_locked();
-        world.advance(SECOND * if is_watched { 3 } else { 120 });
-        assert_eq!(world.commands, [ON, OFF], "is watched: {is_watched}");
+        world.advance(SECOND * seconds);
+        assert_eq!(world.commands, [ON, OFF], "after {seconds} s");
         world.advance(ON.limit() + SECOND * 20);
         assert_eq!(world.machine(), Ok(PowerReading::Off));
         assert!(!world.record().is_locked());
