@@ -37,9 +37,9 @@ pub trait Kind: Send + Sync {
         Self::OUTLASTS_CLIENT
     }
 
-    /// Returns a request that removes what would block the next one. It is sent first, and again
+    /// Returns a request that removes what would block the given one. It is sent first, and again
     /// each second until that one has a response. Its own result is ignored.
-    fn unblock(_: &ClusterState, _: &NodeRecord) -> Option<Request> {
+    fn unblock(_: &Request, _: &ClusterState, _: &NodeRecord) -> Option<Request> {
         None
     }
 

@@ -269,11 +269,13 @@ impl Runner {
         guard: Option<Guard>,
         request: Request,
     ) -> Result<Response, Refused> {
-        let mut sent = self.backend.send(node, id, guard, request);
+        let mut sent = self.backend.send(node, id, guard, request.clone());
         loop {
             let unblock = {
                 let state = self.backend.state().read();
-                state.node(node).and_then(|node| K::unblock(&state, node))
+                state
+                    .node(node)
+                    .and_then(|node| K::unblock(&request, &state, node))
             };
             if let Some(request) = unblock {
                 drop(self.send_unguarded(node, request).await);

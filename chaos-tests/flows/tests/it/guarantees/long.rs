@@ -203,6 +203,33 @@ fn a_dropped_stop_is_repeated() {
 }
 
 #[test]
+fn a_stop_waits_for_no_clean_up_although_its_protection_has_ended_meanwhile() {
+    let mut search = Search::new(Defaults::Setup, &[Event::Backup, DEPLOY]);
+    search.use_basic_authentication();
+    let switching = &mut search.start().world.machine.switching;
+    (switching.takes, switching.is_shown) = (Duration::from_secs(8), true);
+    let end_maintenance = Event::Named(Action::EndMaintenance);
+    let end_lockout = Event::Lift(ProtectionKind::Lockout);
+    for (stop, end) in [
+        (Event::FenceReboot, end_maintenance),
+        (Event::Named(Action::Fence), end_maintenance),
+        (Event::Named(Action::Fence), Event::Named(Action::Unfence)),
+        (Event::Selected(Action::Lockout), end_lockout),
+    ] {
+        for moment in 1..=4 {
+            let path = [
+                (Event::Provision(Verb::Service), Some(21)),
+                (Event::Selected(Action::SetMaintenance), None),
+                (Event::PowerButton, None),
+                (stop, Some(moment)),
+                (end, None),
+            ];
+            assert_eq!(search.check(&path).map(drop), Ok(()), "{path:?}");
+        }
+    }
+}
+
+#[test]
 fn a_stop_outwaits_a_start_that_the_bmc_does_not_show_yet() {
     let mut search = Search::new(Defaults::Plain, &[DEPLOY]);
     search.start().world.machine.switching.takes = Duration::from_secs(8);

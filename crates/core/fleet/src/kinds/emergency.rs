@@ -67,7 +67,7 @@ impl Kind for EmergencyOff {
     }
 
     /// The clean-up after interrupted work can take the lock again.
-    fn unblock(state: &ClusterState, node: &NodeRecord) -> Option<Request> {
+    fn unblock(_: &Request, state: &ClusterState, node: &NodeRecord) -> Option<Request> {
         if decide_emergency(node).is_err() {
             None
         } else if may_break(node) {

@@ -14,7 +14,7 @@ use baton_model::node::held::HoldReason;
 use baton_model::node::power::{Caller, PowerRequest};
 use baton_model::node::protection::ProtectionKind::{self, Fence};
 use baton_model::node::provision::ProvisionState::{CleanFailed, ServiceFailed};
-use baton_model::node::record::{Fault, NodeRecord};
+use baton_model::node::record::NodeRecord;
 use baton_model::node::verdict::decide_emergency;
 use baton_model::state::ClusterState;
 
@@ -75,10 +75,10 @@ impl Kind for KeepOff {
     }
 
     /// The protection comes first. Otherwise the clean-up of interrupted work could start the
-    /// machine.
-    fn unblock(state: &ClusterState, node: &NodeRecord) -> Option<Request> {
-        let is_protected = node.maintenance && node.fault != Some(Fault::Power);
-        EmergencyOff::unblock(state, node).filter(|_| is_protected)
+    /// machine. The power-off waits for no work, even if an operator has ended the protection since.
+    fn unblock(next: &Request, state: &ClusterState, node: &NodeRecord) -> Option<Request> {
+        let is_power_off = matches!(next, Request::FenceOff | Request::EmergencyOff);
+        EmergencyOff::unblock(next, state, node).filter(|_| is_power_off)
     }
 }
 
