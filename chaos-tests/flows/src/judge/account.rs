@@ -43,9 +43,9 @@ pub(super) struct Open {
     pub(super) request: Request,
     /// For each kind, whether a request for it was sent after this one.
     is_older_than: [bool; Promised::ALL.len()],
-    is_accepted: bool,
+    pub(super) is_accepted: bool,
     /// Whether a newer request has ended what this one begins.
-    is_overtaken: bool,
+    pub(super) is_overtaken: bool,
     /// Whether a start that was accepted before its response can be newer than its maintenance.
     has_seen_start: bool,
     /// Whether its client has stopped waiting, so that it can overtake newer requests.
@@ -158,8 +158,8 @@ impl Account {
         });
     }
 
-    /// Returns the request, and whether this is its first acceptance.
-    pub(super) fn accepted(&mut self, ticket: Ticket) -> Option<(Request, bool)> {
+    /// Returns the request as it was before this acceptance.
+    pub(super) fn accepted(&mut self, ticket: Ticket) -> Option<Open> {
         let open = self.find(ticket)?;
         let before = *open;
         open.is_accepted = true;
@@ -177,7 +177,7 @@ impl Account {
         }
         self.has_named_start |= before.names_machine();
         self.promises.is_overruled |= before.request == Request::Lift(Promised::Leak);
-        Some((before.request, !before.is_accepted))
+        Some(before)
     }
 
     /// Returns the request.

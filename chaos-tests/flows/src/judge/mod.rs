@@ -150,12 +150,13 @@ impl Judge {
 
     /// Notes that baton has accepted the request or a part of it, or that it may have.
     pub fn accepted(&mut self, ticket: Ticket) {
-        let Some((request, is_first)) = self.account.accepted(ticket) else {
+        let Some(before) = self.account.accepted(ticket) else {
             return;
         };
+        let request = before.request;
         self.is_in_use &= !request.gives_up_system();
         match request {
-            Request::Protect(Promised::Erasure) if is_first => {
+            Request::Protect(Promised::Erasure) if !before.is_accepted && !before.is_overtaken => {
                 let is_new = !self.account.is_acknowledged(Promised::Erasure);
                 self.has_older_installation |= is_new && self.seen.may_install;
                 *self.account.promises.level(Promised::Erasure) = Level::Acknowledged;

@@ -46,6 +46,30 @@ fn only_a_request_that_may_have_been_accepted_ends_a_promise() {
 }
 
 #[test]
+fn an_erasure_is_owed_unless_a_newer_request_has_waived_it_before_its_acceptance() {
+    let (erase, waive) = (
+        Request::Protect(Promised::Erasure),
+        Request::Lift(Promised::Erasure),
+    );
+    for (requests, expected) in [
+        ([erase, waive], Ok(())),
+        ([waive, erase], Err(Guarantee::ProtectionsAreIndependent)),
+    ] {
+        let mut judge = Judge::new(false, Shown::default(), Duration::ZERO);
+        let ticket_of = |request| Ticket::from(request == waive);
+        for request in requests {
+            judge.sent(ticket_of(request), request);
+        }
+        for ticket in [waive, erase].map(ticket_of) {
+            judge.accepted(ticket);
+            judge.ended(ticket, true);
+        }
+        judge.at_rest();
+        assert_eq!(judge.verdict(), expected, "{requests:?}");
+    }
+}
+
+#[test]
 fn an_older_request_is_an_excuse_only_if_it_was_delayed() {
     let mut judge = Judge::new(false, Shown::default(), Duration::ZERO);
     judge.sent(1, START);

@@ -158,8 +158,10 @@ impl<'a> Site<'a> {
         self.now.world.log(|| format!("######## {event:?}"));
         let may_interrupt = [Event::OrderlyReboot, Event::DROPPED_START].contains(&event);
         let was_at_rest = std::mem::take(&mut self.now.is_at_rest);
+        // Work that waits after a takeover changes nothing for longer than `QUIET`.
+        let fences_work = event == Event::FenceReboot && self.node().has_provision_lock();
         self.now.is_disturbed |=
-            !Event::ORDINARY.contains(&event) || !was_at_rest && !may_interrupt;
+            !Event::ORDINARY.contains(&event) || !was_at_rest && !may_interrupt || fences_work;
         let (mut last, mut changed_at) = (self.changes(), self.now.world.now);
         self.begin(event);
         for _ in 0..STEPS_MAX {
