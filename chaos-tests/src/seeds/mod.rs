@@ -86,7 +86,7 @@ type Outcome = (Excuses, Vec<(String, String)>);
 /// that hangs runs until the process exits.
 fn run_bounded(limit: Duration, part: impl FnOnce() -> Outcome + Send + 'static) -> Outcome {
     let (sender, receiver) = mpsc::channel();
-    std::thread::spawn(move || sender.send(part()));
+    std::thread::spawn(move || drop(sender.send(part())));
     receiver.recv_timeout(limit).unwrap_or_else(|error| {
         let summary = match error {
             RecvTimeoutError::Timeout => format!("no result after {} s", limit.as_secs()),
