@@ -93,6 +93,9 @@ pub struct Checker {
     switched_off: Option<Option<RequestId>>,
     /// Somebody other than baton has changed the power.
     was_switched: bool,
+    /// An emergency stop without a majority can reach the machine after a flow has proposed its
+    /// last change, and before that change is committed.
+    pub may_be_stopped_unrecorded: bool,
     eject_was_refused: bool,
     /// A delayed request of a previous conductor has changed the machine's networks or volumes, and
     /// baton might not have repaired that yet.
@@ -112,6 +115,7 @@ impl Checker {
             jobs: BTreeSet::new(),
             switched_off: None,
             was_switched: false,
+            may_be_stopped_unrecorded: false,
             eject_was_refused: false,
             awaits_repair: false,
         }
@@ -273,8 +277,9 @@ impl Checker {
         let was_serviced = !matches!(from, State::Deploying | State::Unrescuing);
         // A late request can take the volume away from a machine that is about to boot from it.
         let awaits_volume = self.awaits_repair && system == System::Rebooting;
+        let may_be_off = was_serviced || self.may_be_stopped_unrecorded && !machine.is_on();
         ensure(
-            system == instance || awaits_volume || was_serviced && system != System::Ramdisk,
+            system == instance || awaits_volume || may_be_off && system != System::Ramdisk,
             &format!("the machine runs {system:?}"),
         )?;
         ensure(

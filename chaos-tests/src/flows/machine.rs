@@ -227,6 +227,12 @@ impl FlowMachine {
         &mut self.machine
     }
 
+    pub(crate) const fn expect_stop_without_majority(&mut self) {
+        if let Some(checker) = &mut self.checker {
+            checker.may_be_stopped_unrecorded = true;
+        }
+    }
+
     /// Tells the judge of a request, and returns its ticket.
     pub(crate) fn send(&mut self, request: baton_flows::judge::Request) -> Ticket {
         self.observe();

@@ -77,6 +77,9 @@ impl Interference {
         };
         let (record, ticket) = world.fleet().with(node, |one| {
             one.is_interfered = true;
+            if self == Self::StopWithoutMajority {
+                one.expect_stop_without_majority();
+            }
             (one.node().clone(), one.send(request))
         });
         Attempt {

@@ -62,6 +62,13 @@ fn seeds_that_choose_their_own_plans_break_nothing() {
     });
 }
 
+/// A deployment ends while a stop without a majority has switched its machine off.
+#[test]
+#[ignore = "slow"]
+fn a_stop_without_a_majority_can_overtake_the_last_commit_of_a_flow() {
+    assert_clean(seeds::cluster::plan(1_799_163_861_988));
+}
+
 mod nightly {
     use super::*;
 

@@ -157,11 +157,9 @@ impl<'a> Site<'a> {
         let _clock = self.runtime.enter();
         self.now.world.log(|| format!("######## {event:?}"));
         let may_interrupt = [Event::OrderlyReboot, Event::DROPPED_START].contains(&event);
-        let was_at_rest = std::mem::take(&mut self.now.is_at_rest);
         // Work that waits after a takeover changes nothing for longer than `QUIET`.
-        let fences_work = event == Event::FenceReboot && self.node().has_provision_lock();
-        self.now.is_disturbed |=
-            !Event::ORDINARY.contains(&event) || !was_at_rest && !may_interrupt || fences_work;
+        let was_idle = std::mem::take(&mut self.now.is_at_rest) && !self.node().is_locked();
+        self.now.is_disturbed |= !Event::ORDINARY.contains(&event) || !was_idle && !may_interrupt;
         let (mut last, mut changed_at) = (self.changes(), self.now.world.now);
         self.begin(event);
         for _ in 0..STEPS_MAX {
