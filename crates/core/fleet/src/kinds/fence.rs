@@ -75,7 +75,7 @@ impl Kind for KeepOff {
     }
 
     /// The protection comes first. Otherwise the clean-up of interrupted work could start the
-    /// machine. The power-off waits for no work, even if an operator has ended the protection since.
+    /// machine. The power-off waits for no work, even if an operator has ended the protection.
     fn unblock(next: &Request, state: &ClusterState, node: &NodeRecord) -> Option<Request> {
         let is_power_off = matches!(next, Request::FenceOff | Request::EmergencyOff);
         EmergencyOff::unblock(next, state, node).filter(|_| is_power_off)
