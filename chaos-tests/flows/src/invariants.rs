@@ -75,6 +75,16 @@ impl Invariant {
     }
 }
 
+/// The progress of an emergency stop without a majority. It can reach the machine after a flow has
+/// proposed `active`, and before that is committed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum UnrecordedStop {
+    /// It has no result yet.
+    Running,
+    /// It has its result, and the machine has not started since.
+    Ended,
+}
+
 /// Checks the invariants for one machine and its node as both change.
 #[derive(Clone, Debug)]
 pub struct Checker {
@@ -93,9 +103,8 @@ pub struct Checker {
     switched_off: Option<Option<RequestId>>,
     /// Somebody other than baton has changed the power.
     was_switched: bool,
-    /// An emergency stop without a majority can reach the machine after a flow has proposed its
-    /// last change, and before that change is committed.
-    pub may_be_stopped_unrecorded: bool,
+    /// While this is set, the machine may be off when its node becomes `active`.
+    pub unrecorded_stop: Option<UnrecordedStop>,
     eject_was_refused: bool,
     /// A delayed request of a previous conductor has changed the machine's networks or volumes, and
     /// baton might not have repaired that yet.
@@ -115,7 +124,7 @@ impl Checker {
             jobs: BTreeSet::new(),
             switched_off: None,
             was_switched: false,
-            may_be_stopped_unrecorded: false,
+            unrecorded_stop: None,
             eject_was_refused: false,
             awaits_repair: false,
         }
@@ -194,6 +203,8 @@ impl Checker {
                 };
                 let is_by_baton = *is_commanded && requested.is_none();
                 self.was_switched |= !is_by_baton;
+                self.unrecorded_stop
+                    .take_if(|stop| *stop == UnrecordedStop::Ended && *edge == Edge::On);
                 let is_allowed = !is_commanded || requested.is_some() && node.unfinished.job;
                 Invariant::JobUndisturbed.ensure(
                     is_allowed || !in_job,
@@ -277,7 +288,7 @@ impl Checker {
         let was_serviced = !matches!(from, State::Deploying | State::Unrescuing);
         // A late request can take the volume away from a machine that is about to boot from it.
         let awaits_volume = self.awaits_repair && system == System::Rebooting;
-        let may_be_off = was_serviced || self.may_be_stopped_unrecorded && !machine.is_on();
+        let may_be_off = was_serviced || self.unrecorded_stop.is_some() && !machine.is_on();
         ensure(
             system == instance || awaits_volume || may_be_off && system != System::Ramdisk,
             &format!("the machine runs {system:?}"),
@@ -351,5 +362,37 @@ impl Checker {
             wanted.volumes = &found.volumes & &own;
         }
         ensure(*found == wanted, &format!("{found:?} in '{state}'"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::machine::Durations;
+    use baton_model::ids::NodeId;
+    use uuid::Uuid;
+
+    #[test]
+    fn an_unrecorded_stop_excuses_a_machine_only_until_its_next_start() {
+        let violated = Err(Invariant::Active);
+        for (stop, has_started, expected) in [
+            (None, false, violated),
+            (Some(UnrecordedStop::Running), true, Ok(())),
+            (Some(UnrecordedStop::Ended), false, Ok(())),
+            (Some(UnrecordedStop::Ended), true, violated),
+        ] {
+            let mut node = crate::nodes::redfish(NodeId(Uuid::nil()), "bmc", State::Unrescuing);
+            let mut machine = Machine::new(&node, false, Durations::default());
+            let mut checker = Checker::new(&node, true);
+            checker.unrecorded_stop = stop;
+            if has_started {
+                machine.switch_on_by_hand();
+                machine.switch_off_by_hand();
+            }
+            node.provision_state = State::Active;
+            let result = checker.observe(&node, &machine);
+            let result = result.map_err(|violation| violation.invariant);
+            assert_eq!(result, expected, "{stop:?}, started: {has_started}");
+        }
     }
 }

@@ -6,7 +6,7 @@ use crate::farm::{ProcessId, address, password};
 use crate::oracle::Oracle;
 use crate::trace::{Trace, short};
 use crate::world::net::Host;
-use baton_flows::invariants::{Checker, Invariant, Violation};
+use baton_flows::invariants::{Checker, Invariant, UnrecordedStop, Violation};
 use baton_flows::judge::{Excuse, Excuses, Guarantee, Judge, Shown, Ticket};
 use baton_flows::machine::{Account, Durations, Edge, Event, INSTALL_STEPS, Machine, System};
 use baton_flows::rng::Rng;
@@ -227,9 +227,9 @@ impl FlowMachine {
         &mut self.machine
     }
 
-    pub(crate) const fn expect_stop_without_majority(&mut self) {
+    pub(crate) const fn note_unrecorded_stop(&mut self, stop: UnrecordedStop) {
         if let Some(checker) = &mut self.checker {
-            checker.may_be_stopped_unrecorded = true;
+            checker.unrecorded_stop = Some(stop);
         }
     }
 

@@ -4,6 +4,7 @@ use crate::flows::Ending;
 use crate::world::World;
 use crate::world::admin::Response;
 use crate::world::net::Host;
+use baton_flows::invariants::UnrecordedStop;
 use baton_flows::judge::{Promised, Request, Ticket};
 use baton_model::ids::NodeId;
 use baton_model::node::provision::ProvisionState;
@@ -34,6 +35,10 @@ pub enum Interference {
 }
 
 impl Interference {
+    const fn is_stop(self) -> bool {
+        matches!(self, Self::Stop | Self::StopWithoutMajority)
+    }
+
     fn requests(self, node: &NodeRecord) -> Vec<(String, Value)> {
         let (name, reason) = (super::name(node), json!({"reason": "interference"}));
         let path = format!("/v1/nodes/{name}");
@@ -78,7 +83,7 @@ impl Interference {
         let (record, ticket) = world.fleet().with(node, |one| {
             one.is_interfered = true;
             if self == Self::StopWithoutMajority {
-                one.expect_stop_without_majority();
+                one.note_unrecorded_stop(UnrecordedStop::Running);
             }
             (one.node().clone(), one.send(request))
         });
@@ -87,7 +92,7 @@ impl Interference {
             node,
             ticket,
             name: super::name(&record).to_owned(),
-            is_stop: matches!(self, Self::Stop | Self::StopWithoutMajority),
+            interference: self,
             requests: self.requests(&record).into(),
             response: None,
         }
@@ -100,7 +105,7 @@ pub struct Attempt {
     node: NodeId,
     ticket: Ticket,
     name: String,
-    is_stop: bool,
+    interference: Interference,
     requests: VecDeque<(String, Value)>,
     response: Option<Response>,
 }
@@ -114,9 +119,12 @@ impl Attempt {
         } else {
             Ending::Failed
         };
-        world
-            .fleet()
-            .with(self.node, |one| one.end(self.ticket, ending));
+        world.fleet().with(self.node, |one| {
+            if self.interference == Interference::StopWithoutMajority {
+                one.note_unrecorded_stop(UnrecordedStop::Ended);
+            }
+            one.end(self.ticket, ending);
+        });
         Some(is_success)
     }
 
@@ -128,7 +136,7 @@ impl Attempt {
             if !response.has_ended() {
                 return None;
             }
-            if self.is_stop || !response.is_accepted() {
+            if self.interference.is_stop() || !response.is_accepted() {
                 return Some(false);
             }
         }

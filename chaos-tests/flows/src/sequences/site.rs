@@ -157,9 +157,9 @@ impl<'a> Site<'a> {
         let _clock = self.runtime.enter();
         self.now.world.log(|| format!("######## {event:?}"));
         let may_interrupt = [Event::OrderlyReboot, Event::DROPPED_START].contains(&event);
-        // Work that waits after a takeover changes nothing for longer than `QUIET`.
-        let was_idle = std::mem::take(&mut self.now.is_at_rest) && !self.node().is_locked();
-        self.now.is_disturbed |= !Event::ORDINARY.contains(&event) || !was_idle && !may_interrupt;
+        let was_at_rest = std::mem::take(&mut self.now.is_at_rest);
+        self.now.is_disturbed |=
+            !Event::ORDINARY.contains(&event) || !was_at_rest && !may_interrupt;
         let (mut last, mut changed_at) = (self.changes(), self.now.world.now);
         self.begin(event);
         for _ in 0..STEPS_MAX {
@@ -176,6 +176,8 @@ impl<'a> Site<'a> {
                 world.pass(Point::Effect(effect));
             } else if world.now.since(changed_at) < QUIET
                 || world.node().target_power_state.is_some()
+                // Ordinary work always ends, but its wait after a takeover can outlast `QUIET`.
+                || world.node().is_locked() && !self.now.is_disturbed
             {
                 self.wait();
             } else {

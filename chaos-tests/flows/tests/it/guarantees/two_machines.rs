@@ -26,13 +26,13 @@ fn three_events_beside_a_neighbour_or_a_child() {
 }
 
 #[test]
-fn an_interruption_of_work_that_waits_after_a_takeover_is_no_routine_operation() {
+fn routine_operations_begin_after_work_that_waits_after_a_takeover() {
     let start = [Event::Backup, DEPLOY];
     let mut search = Search::with_neighbour(Defaults::Plain, Some(Relation::Unrelated), &start);
     search.use_basic_authentication();
     let delete = Event::Provision(baton_model::node::provision::Verb::Delete);
     let work = [(delete, Some(20)), (Event::OrderlyReboot, None)];
-    assert!(search.site_after(&work).node().is_locked());
+    assert!(!search.site_after(&work).node().is_locked());
     for event in [Event::FenceReboot, Event::PowerLoss] {
         let path = [&work[..], &[(event, None)]].concat();
         assert_eq!(search.check(&path).map(drop), Ok(()), "{event:?}");
