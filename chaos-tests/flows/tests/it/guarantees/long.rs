@@ -208,6 +208,7 @@ fn a_stop_waits_for_no_clean_up_although_its_protection_has_ended_meanwhile() {
     search.use_basic_authentication();
     let switching = &mut search.start().world.machine.switching;
     (switching.takes, switching.is_shown) = (Duration::from_secs(8), true);
+    let service = Event::Provision(Verb::Service);
     let end_maintenance = Event::Named(Action::EndMaintenance);
     let end_lockout = Event::Lift(ProtectionKind::Lockout);
     for (stop, end) in [
@@ -217,14 +218,20 @@ fn a_stop_waits_for_no_clean_up_although_its_protection_has_ended_meanwhile() {
         (Event::Selected(Action::Lockout), end_lockout),
     ] {
         for moment in 1..=4 {
-            let path = [
-                (Event::Provision(Verb::Service), Some(21)),
+            let begin = [
+                (service, Some(21)),
                 (Event::Selected(Action::SetMaintenance), None),
                 (Event::PowerButton, None),
                 (stop, Some(moment)),
-                (end, None),
             ];
-            assert_eq!(search.check(&path).map(drop), Ok(()), "{path:?}");
+            for rest in [
+                &[(end, None)][..],
+                &[(end, Some(1)), (service, None)],
+                &[(end, Some(1)), (Event::Takeover, None)],
+            ] {
+                let path = [&begin, rest].concat();
+                assert_eq!(search.check(&path).map(drop), Ok(()), "{path:?}");
+            }
         }
     }
 }
