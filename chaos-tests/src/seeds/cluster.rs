@@ -5,6 +5,7 @@ use crate::protections;
 use crate::scenario::{self, Report};
 use crate::world::nemesis::Injection;
 use baton_flows::rng::Rng;
+use tokio::time::Instant;
 
 /// Returns the choices of a seed. Most runs are small, because two short ones find more than one
 /// long one.
@@ -46,8 +47,9 @@ fn subset(random: &mut Rng, of: usize, min: u64) -> Subset {
     Subset::of(random.subset(Vec::from_iter(0..of), min))
 }
 
-/// Leaves out each fault and each event without which the same invariant is still violated.
-pub(super) fn shrink(mut report: Report) -> Report {
+/// Leaves out each fault and each event without which the same invariant is still violated, until
+/// the deadline.
+pub(super) fn shrink(mut report: Report, deadline: Instant) -> Report {
     let Some(invariant) = report.violations.first().map(|one| one.invariant) else {
         return report;
     };
@@ -59,7 +61,7 @@ pub(super) fn shrink(mut report: Report) -> Report {
     ] {
         for at in 0..count {
             let mut plan = report.plan;
-            if subset(&mut plan).has(at) {
+            if subset(&mut plan).has(at) && Instant::now() < deadline {
                 subset(&mut plan).leave_out(at);
                 let smaller = scenario::run(plan);
                 if smaller

@@ -20,8 +20,8 @@ const SEQUENCES: u32 = 150;
 /// A run ends after this many failures: one bug is in all of them, and shrinking is slow.
 const FAILURES_MAX: usize = 20;
 
-/// A part fails if it has no result after this time. The largest plan takes about 20 s on a free
-/// core, and shrinking repeats it up to 30 times.
+/// A part fails if it has no result after this time. An average seed takes about one second.
+/// Shrinking begins no run after half of it, so that the violation is still reported.
 const PART_LIMIT: Duration = Duration::from_secs(15 * 60);
 
 /// A line of progress is printed after this many seeds: about once a minute on two cores.
@@ -106,7 +106,8 @@ fn run_part(seed: u64, part: Part) -> Outcome {
         };
         return (excuses, failures.into_iter().map(describe).collect());
     }
-    let report = cluster::shrink(scenario::run(cluster::plan(seed)));
+    let deadline = Instant::now() + PART_LIMIT / 2;
+    let report = cluster::shrink(scenario::run(cluster::plan(seed)), deadline);
     let failure = report.violations.first().map(|violation| {
         let summary = format!("{violation}\n    {}", cluster::describe(&report.plan));
         (summary, report.trace.join("\n"))
