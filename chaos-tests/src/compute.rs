@@ -18,7 +18,7 @@ use baton_model::port::compute::{
     Compute, ComputeError, ItemResult, MaySend, PowerUpdate, ServerPower, StopAuthor,
     UnavailableCause,
 };
-use baton_model::state::StateView;
+use baton_model::state::{ClusterState, StateView};
 use baton_openstack_sim::nova::{Action, EventQueue, Record, Server};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -339,12 +339,11 @@ impl NovaPort {
             let state = self.state.read();
             let item = |update: &PowerUpdate| {
                 let event = state.outbox_of(update.instance);
-                let follows_stop = event.is_some_and(|one| one.cause == PowerCause::Comparison);
                 Item {
                     instance: update.instance,
                     seq: event.map_or(0, |event| event.seq),
                     state: update.state,
-                    is_read_back: self.reads_back || follows_stop,
+                    is_read_back: self.reads_back || follows_stop(&state, update.instance),
                 }
             };
             batch.iter().map(item).collect()
@@ -354,10 +353,10 @@ impl NovaPort {
     }
 
     fn note_read(&self, server: Uuid) {
-        let cause = self.state.read().outbox_of(server).map(|event| event.cause);
+        let is_after_stop = follows_stop(&self.state.read(), server);
         let received = &mut self.nova.inner().received;
         if let Some(event) = received.get_mut(&server).and_then(|all| all.last_mut()) {
-            event.is_read_after_stop |= cause == Some(PowerCause::Comparison);
+            event.is_read_after_stop |= is_after_stop;
         }
     }
 
@@ -379,6 +378,12 @@ async fn receive<T>(response: oneshot::Receiver<Result<T, u16>>) -> Result<T, Co
         // A client cannot distinguish a lost request from a lost response.
         Ok(Err(_)) | Err(_) => Err(unavailable(UnavailableCause::Timeout, "no answer")),
     }
+}
+
+/// Whether the server's waiting event comes from a comparison, and so follows a stop at Nova.
+fn follows_stop(state: &ClusterState, server: Uuid) -> bool {
+    let event = state.outbox_of(server);
+    event.is_some_and(|one| one.cause == PowerCause::Comparison)
 }
 
 fn power_of(server: Option<Server>) -> ServerPower {
