@@ -41,15 +41,9 @@ fn cargo_run_in_the_root_means_baton() {
 #[test]
 fn only_their_features_build_the_ssh_library_and_openssl() {
     let builds = |library: &str, edges: &str, features: &str| {
+        // Not `--offline`: a plain `cargo test` has not downloaded the optional libraries.
         let output = Command::new(env!("CARGO"))
-            .args([
-                "tree",
-                "--offline",
-                "--edges",
-                edges,
-                "--features",
-                features,
-            ])
+            .args(["tree", "--locked", "--edges", edges, "--features", features])
             .current_dir(env!("CARGO_MANIFEST_DIR"))
             .output()
             .expect("cargo runs");
