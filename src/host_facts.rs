@@ -11,7 +11,6 @@ use crate::host_network;
 use baton_api::RunningConfig;
 use baton_cluster::Cluster;
 use baton_config::{Config, Raw, Unapplied};
-use baton_model::level::Feature;
 use baton_model::port::cluster::{HostFacts, UnappliedFile};
 use baton_setup::{OF_ONE_CONDUCTOR, sha256_of};
 use sha2::{Digest as _, Sha256};
@@ -71,41 +70,23 @@ pub(crate) async fn report(cluster: Cluster, running: RunningConfig) {
     while config.has_changed().is_ok() {
         let config = Arc::clone(&config.borrow());
         let now_s = crate::clocks::env().clock.wall().0 / 1000;
-        // An older conductor could not read the newer facts.
-        let has_level = cluster.state().read().has(Feature::Revocations);
-        let has_plans = cluster.state().read().has(Feature::DeployPlans);
-        let reports_crashes = cluster.state().read().has(Feature::CrashReports);
-        let crashes = if reports_crashes {
-            crashes.recent(now_s)
-        } else {
-            0
-        };
-        let compared = cluster
-            .state()
-            .read()
-            .has(Feature::UnappliedOptions)
-            .then(|| running.clone());
+        let crashes = crashes.recent(now_s);
+        let running = running.clone();
         let round = tokio::task::spawn_blocking(move || {
             let (expiry, checksums) = &mut kept;
             let backups = config.cluster.backup_directory.as_deref();
-            let network = || (host_network::addresses(), host_network::macs());
-            let (addresses, macs) = has_plans.then(network).unwrap_or_default();
             let facts = HostFacts {
-                addresses,
-                macs,
+                addresses: host_network::addresses(),
+                macs: host_network::macs(),
                 crashes,
-                unapplied: compared.and_then(|running| summary(running.unapplied())),
+                unapplied: summary(running.unapplied()),
                 group: digest(&config.get("conductor", "conductor_group").to_string()),
                 options: options(&config),
                 agent: agent(&config, checksums),
                 certificate_days: expiry(now_s),
                 backup_days: backups.map(|dir| backup_days(dir, now_s).unwrap_or(u64::MAX)),
-                api_urls: if has_level {
-                    api_urls(&config)
-                } else {
-                    Vec::new()
-                },
-                is_dnsmasq_stopped: has_level && baton_setup::is_dnsmasq_stopped(&config),
+                api_urls: api_urls(&config),
+                is_dnsmasq_stopped: baton_setup::is_dnsmasq_stopped(&config),
             };
             (facts, kept)
         });

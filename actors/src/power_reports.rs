@@ -6,7 +6,6 @@ use crate::shared::Shared;
 use crate::sync_pool::GetStats;
 use baton_model::deadlines;
 use baton_model::ids::{ConductorId, NodeId, WallMs};
-use baton_model::level::Feature;
 use baton_model::machine::{SensorCounts, SensorDigest, SensorSnapshot};
 use baton_model::node::provision::ProvisionState;
 use baton_model::port::BoxFuture;
@@ -69,22 +68,16 @@ impl PowerReporter {
 
     async fn report(&self, worst: usize) -> PowerReportResult {
         let freshness = self.here(worst);
-        let list = self
-            .operations
-            .get()
-            .filter(|_| self.shared.state.read().has(Feature::Preconditions));
-        let has_racks = self.shared.state.read().has(Feature::RackPower);
-        let racks = has_racks.then(|| self.shared.sensors().racks());
+        let list = self.operations.get();
+        let racks = self.shared.sensors().racks();
         match self.shared.pool.send(GetStats).await {
             Ok(stats) => Ok(PowerReport {
                 freshness,
                 pool: stats.into(),
                 problems: self.problems(),
-                racks: racks.unwrap_or_default(),
+                racks,
                 operations: list.map(|list| list()).unwrap_or_default(),
-                // An older conductor that asks could not decode it.
-                has_pending_offs: self.shared.lease.has_pending_offs()
-                    && self.shared.state.read().has(Feature::EmergencyOff),
+                has_pending_offs: self.shared.lease.has_pending_offs(),
             }),
             Err(error) => Err(format!("its sync pool did not respond: {error}").into()),
         }
@@ -93,10 +86,6 @@ impl PowerReporter {
     /// Returns the problems of this conductor's nodes. Silent BMCs come last, because the texts of
     /// an outage are alike.
     fn problems(&self) -> Vec<(NodeId, WallMs, LiveProblem)> {
-        // An older conductor that asks could not decode them.
-        if !self.shared.state.read().has(Feature::LiveProblems) {
-            return Vec::new();
-        }
         let all = self.shared.problems();
         let all = all
             .iter()

@@ -10,7 +10,6 @@
 
 use crate::conductor::{CHANGE_WAIT_MAX, Registry};
 use crate::node::effects::{READ_TIMEOUT, WALK_TIMEOUT};
-use baton_model::compat::forwarding;
 use baton_model::deadlines;
 use baton_model::duration::millis;
 use baton_model::ids::{ConductorId, NodeId, RequestId, Revision};
@@ -117,11 +116,9 @@ impl Router {
         request: &Forwarded,
     ) -> Result<NodeResponse, NodeError> {
         let limit = self.time_of_owner(&request.request) + time_of_bmc(&request.request);
-        let mut sent = request.clone();
-        sent.request = forwarding::outgoing_request(sent.request, self.state.read().level());
         let result = tokio::select! {
             biased;
-            answered = self.peers.forward(owner, sent, limit) => answered,
+            answered = self.peers.forward(owner, request.clone(), limit) => answered,
             // The owner may be suspended or partitioned and never respond. As soon as the node has
             // moved, stop waiting and retry at the new owner.
             () = self.moved_from(owner, request) => {
@@ -129,7 +126,7 @@ impl Router {
             }
         };
         match result {
-            Ok(response) => response.map_err(forwarding::incoming_error),
+            Ok(response) => response,
             // Nothing was sent: the owner is starting, gone, or about to be replaced. Look up the
             // owner again.
             Err(PeerCallError::NotSent { reason }) => {
@@ -310,8 +307,6 @@ mod tests {
             request: Forwarded,
             _: Duration,
         ) -> BoxFuture<'_, ForwardResult> {
-            let has_kind = matches!(request.request, NodeRequest::Observed(_));
-            assert!(!has_kind, "these clusters have an older feature level");
             self.requests.lock().unwrap().push((to, request.id));
             let answer = self.responses.lock().unwrap().pop().unwrap();
             Box::pin(async move {

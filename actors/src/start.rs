@@ -19,7 +19,6 @@ use crate::sync_pool::{Configure, SyncPoolActor};
 use actix::Addr;
 use baton_config::Config;
 use baton_config::sections::ConsoleSection;
-use baton_model::compat::forwarding;
 use baton_model::endpoint::BlockPrefix;
 use baton_model::env::Env;
 use baton_model::ids::NodeId;
@@ -431,10 +430,7 @@ impl PeerHandler for PeerRequestHandler {
                         .map(NodeResponse::Console)
                         .ok_or(NodeError::NotOwner(None))
                 }
-                request => {
-                    let response = self.nodes.request(node, id, request).await;
-                    response.map_err(|error| forwarding::outgoing_error(error, self.nodes.level()))
-                }
+                request => self.nodes.request(node, id, request).await,
             }
         })
     }

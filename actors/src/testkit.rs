@@ -7,6 +7,7 @@ use baton_model::driver::BmcTarget;
 use baton_model::driver::console::ConsoleTarget;
 use baton_model::env::{Clock, Entropy, Env, Mono};
 use baton_model::ids::{ConductorId, Incarnation, LogIndex, StartCount, WallMs};
+use baton_model::level::LEVEL;
 use baton_model::machine::{
     BmcCommand, BmcError, BmcModel, BmcSession, Call, CallResponse, Delivery, Inventory,
     PowerAction, PowerRead, PowerReading, SystemUuid,
@@ -16,7 +17,7 @@ use baton_model::port::cluster::{ChangeSink, ProposeError, Proposer, RenewError,
 use baton_model::port::console::Terminal;
 use baton_model::port::machine::Machines;
 use baton_model::port::vital::Vitals;
-use baton_model::state::StateView;
+use baton_model::state::{StateView, Stored};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -85,10 +86,12 @@ pub struct TestCluster {
 }
 
 impl TestCluster {
-    /// An empty cluster.
+    /// An empty cluster at the current feature level.
     #[must_use]
     pub fn new() -> Arc<Self> {
-        Arc::new(Self::default())
+        let cluster = Self::default();
+        cluster.state.write().load(Stored::Level(LEVEL));
+        Arc::new(cluster)
     }
 
     /// Notifies `sink` of every log entry applied from now on.

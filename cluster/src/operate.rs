@@ -8,10 +8,10 @@ use crate::membership::{find_leader, no_majority};
 use crate::raft::types::RaftId;
 use baton_model::deadlines;
 use baton_model::ids::ConductorId;
-use baton_model::level::Feature;
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::{BackupParts, ChangeError, Departure, Members};
 use baton_model::state::ConductorStatus;
+use futures_util::TryFutureExt as _;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -34,26 +34,11 @@ impl Cluster {
 
     /// Asks the leader whether the cluster keeps its majority without member `id`.
     async fn check_removal(&self, id: ConductorId) -> Result<(), ChangeError> {
-        let (me, processes) = (self.conductor(), &self.inner().service.processes);
-        let lacks_check = |level| !Feature::QuorumCheck.is_in(level);
-        let is_older = |id| processes.level(id).is_some_and(lacks_check);
-        let check = async {
-            // This waits for the end of an election, so that the leader's version is known.
-            self.call_leader(deadlines::QUORUM_CHECK, &Request::ReadIndex)
-                .await?;
-            // An older leader has no check, so this conductor takes over. A learner cannot.
-            if self.leader().is_some_and(|leader| is_older(leader.0)) {
-                if !self.raft().voter_ids().any(|voter| voter == me.0) {
-                    return Ok(());
-                }
-                self.transfer_leader(me).await?;
-            }
-            let request = Request::Membership(MembershipChange::CheckRemove(id.0));
-            self.call_leader(deadlines::QUORUM_CHECK, &request).await?;
-            Ok::<_, ClusterError>(())
-        };
+        let request = Request::Membership(MembershipChange::CheckRemove(id.0));
+        let check = self.call_leader(deadlines::QUORUM_CHECK, &request);
+        let check = check.map_err(ClusterError::from);
         match timeout(deadlines::QUORUM_CHECK, check).await {
-            Ok(Ok(())) => Ok(()),
+            Ok(Ok(_)) => Ok(()),
             Ok(Err(refused @ ClusterError::Refused { .. })) => Err(refused.into()),
             Ok(Err(_)) | Err(_) => Err(ChangeError::Unavailable(no_majority(self.raft()).into())),
         }

@@ -264,10 +264,7 @@ impl PeerService {
                 let since = Revoked::Host(&host).since(&self.sessions.view().read());
                 Response::Departure(since.map(|index| index.0))
             }
-            Request::Health => {
-                let level = self.sessions.view().read().level();
-                Response::Health(self.health.report().for_level(level))
-            }
+            Request::Health => Response::Health(self.health.report()),
             Request::Value(digest) => {
                 let text = self
                     .store

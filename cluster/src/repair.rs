@@ -11,7 +11,6 @@ use crate::peer_service::PeerService;
 use crate::raft::types::StoredMembership;
 use baton_model::deadlines;
 use baton_model::large::{self, Content, Large};
-use baton_model::level::Feature;
 use baton_model::port::cluster::DamagedField;
 use baton_model::state::{Change, ClusterState, Stored};
 use futures_util::StreamExt as _;
@@ -149,15 +148,8 @@ impl Repairer {
 
     fn links(&self) -> Vec<Link> {
         let PeerService {
-            raft,
-            peers,
-            local,
-            sessions,
-            ..
+            raft, peers, local, ..
         } = &*self.service;
-        if !sessions.view().read().has(Feature::StorageHealth) {
-            return Vec::new();
-        }
         let current = raft
             .get()
             .map(|raft| raft.metrics().borrow().membership_config.clone());

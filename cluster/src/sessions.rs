@@ -17,7 +17,6 @@ use crate::watch;
 use baton_model::command::Session;
 use baton_model::env::{Env, Mono};
 use baton_model::ids::{Incarnation, StartCount};
-use baton_model::level::Feature;
 use baton_model::session::SessionPeriods;
 use baton_model::state::{ConductorStatus, StateView};
 use openraft::Instant as _;
@@ -204,9 +203,7 @@ impl SessionBook {
 
     /// On the leader, returns the extension that the log should have, if it has another.
     pub(crate) fn next_extension(&self) -> Option<Duration> {
-        let stored = Some(self.view.read())
-            .filter(|state| state.has(Feature::SlowClusters))?
-            .session_extension();
+        let stored = self.view.read().session_extension();
         self.leadership()
             .as_mut()?
             .extension

@@ -87,8 +87,8 @@ impl ClusterStatus for Cluster {
             let log_id = replication.get(&id).copied().flatten()?;
             Some(LogIndex(log_id.index))
         };
-        // Below feature level 4, followers do not contact each other while there is a leader. So on
-        // a follower, the silence of another follower must not be shown as a problem.
+        // Raft needs no contact between followers while there is a leader. So on a follower, the
+        // silence of another follower must not be shown as a problem.
         let expects_contact =
             |id: RaftId| leader.is_none_or(|leader| leader == metrics.id || leader == id);
         let heard_ms = |id: RaftId| {

@@ -1,4 +1,4 @@
 //! Data and conductors of released versions.
 
-mod released;
+pub(crate) mod released;
 pub(crate) mod rolling;

@@ -106,11 +106,6 @@ impl Registry {
         timeout_at(deadline, self.reassigned.notified()).await.ok();
     }
 
-    /// Returns the feature level of the cluster.
-    pub(crate) fn level(&self) -> u32 {
-        self.state.read().level()
-    }
-
     /// Waits briefly until the local state has the node at revision `seen` or later, and returns
     /// whether it has.
     pub async fn reaches_revision(&self, node: NodeId, seen: Revision) -> bool {

@@ -63,12 +63,10 @@ impl World {
         }
     }
 
-    /// A world at the current feature level, whose log entries have the time of the clock.
+    /// A world whose log entries have the time of the clock.
     fn current() -> Self {
         let world = Self::new();
         world.cluster.env.get_or_init(|| world.env.clone());
-        let level = baton_model::level::LEVEL;
-        world.cluster.commit(Command::RaiseLevel(level));
         world
     }
 

@@ -18,7 +18,6 @@ use baton_engine::emergency::check;
 use baton_engine::relatives::dependents;
 use baton_model::deadlines;
 use baton_model::ids::{ConductorId, NodeId};
-use baton_model::level::Feature;
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::{ClusterStatus, MemberRole};
 use baton_model::port::emergency::{LocalPowerOff, PendingOff, PowerOffResult};
@@ -208,7 +207,7 @@ impl Run {
         let all = self.records.conductors().keys().copied();
         let deliver = |id| tokio::spawn(recovery::deliver(self.shared.clone(), id, offs.to_vec()));
         let mut sent: Deliveries = all
-            .filter(|id| *id != self.shared.lease.me() && self.records.has(Feature::SlowClusters))
+            .filter(|id| *id != self.shared.lease.me())
             .map(|id| (id, deliver(id)))
             .collect();
         drop(timeout(deadlines::MAJORITY_SEARCH, join_all(sent.values_mut())).await);
@@ -234,13 +233,6 @@ impl Run {
     /// Stores the pending power-offs. The error says why the machines might not stay off.
     async fn store(&self) -> Result<(), String> {
         let pending = &self.shared.lease.pending_offs;
-        if !self.records.has(Feature::EmergencyOff) {
-            let level = Feature::EmergencyOff.level();
-            return Err(format!(
-                "the cluster is below feature level {level}, so baton may start it when the \
-                 majority is back; repeat the command then"
-            ));
-        }
         self.file.save(pending).await.map_err(|error| {
             format!(
                 "the conductor could not store this on its disk ({error}), so baton may start it \

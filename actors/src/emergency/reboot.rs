@@ -9,7 +9,6 @@ use crate::shared::{Lease, Shared};
 use crate::start::Conductor;
 use baton_config::Config;
 use baton_config::resources::runtime_directory;
-use baton_model::level::Feature;
 use baton_model::port::cluster::ProposeError;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::SeqCst;
@@ -66,13 +65,11 @@ impl Reboot {
 
 async fn propose(shared: &Shared) -> Result<(), ProposeError> {
     shared.proposer.barrier().await?;
-    if shared.state.read().has(Feature::PossibleStops) {
-        let command = shared.state.copy().reboot_command();
-        shared.proposer.propose(command).await?;
-        tracing::info!(
-            "the host was rebooted while there was no majority; machines that are off now wait for a new request"
-        );
-    }
+    let command = shared.state.copy().reboot_command();
+    shared.proposer.propose(command).await?;
+    tracing::info!(
+        "the host was rebooted while there was no majority; machines that are off now wait for a new request"
+    );
     Ok(())
 }
 

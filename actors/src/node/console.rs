@@ -11,7 +11,6 @@ use baton_model::driver::ipmi;
 use baton_model::endpoint::{Endpoint, MachineKey};
 use baton_model::hardware::{ConsoleInterface, PowerDriver};
 use baton_model::ids::RequestId;
-use baton_model::level::Feature;
 use baton_model::node::edit::Refused;
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::port::console::ConsoleRequest;
@@ -32,11 +31,7 @@ impl NodeActor {
     /// ramdisk.
     pub(super) fn update_console(&mut self, ctx: &Context<Self>) {
         let record = self.core.record().clone();
-        // Without the feature, `tenant_since` cannot tell tenants apart, so one tenant could see
-        // the console output of another.
-        let enabled = is_enabled(&record)
-            && self.is_owner()
-            && self.shared.state.read().has(Feature::Consoles);
+        let enabled = is_enabled(&record) && self.is_owner();
         // Do not read the boot output during maintenance, because an operator may need the BMC's
         // console for another program.
         let boots = !record.maintenance

@@ -351,7 +351,6 @@ async fn the_compute_service_may_not_undo_what_it_has_not_heard_of() {
 async fn an_unconfirmed_event_is_confirmed_when_nova_has_caught_up() {
     let test = async {
         let bench = Bench::new(true);
-        bench.cluster.commit(Command::RaiseLevel(8));
         bench.change(1, PowerState::Off);
         let instance = Uuid::from_u128(1);
         let event = || {

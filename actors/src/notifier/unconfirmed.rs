@@ -4,7 +4,6 @@
 use crate::shared::Shared;
 use baton_engine::outbox::CHECK_MAX;
 use baton_model::command::{Command, EventDone, EventOutcome};
-use baton_model::level::Feature;
 use baton_model::outbox::{Delivery, OutboxEvent};
 use baton_model::port::compute::{Compute, ServerPower};
 use std::sync::Arc;
@@ -16,9 +15,6 @@ pub(super) const INTERVAL: Duration = Duration::from_secs(60);
 /// Reads the servers of this conductor's nodes, one request after another.
 pub(super) async fn read_again(shared: Arc<Shared>, compute: Arc<dyn Compute>) {
     let state = shared.state.copy();
-    if !state.has(Feature::ComparisonStops) {
-        return;
-    }
     let is_mine = |event: &OutboxEvent| {
         let node = state.node(event.node);
         node.and_then(|node| state.owner(node)) == Some(shared.lease.me())

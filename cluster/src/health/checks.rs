@@ -9,7 +9,6 @@ use crate::raft::types::RaftId;
 use baton_model::deadlines;
 use baton_model::env::Clock as _;
 use baton_model::ids::ConductorId;
-use baton_model::level::Feature;
 use baton_model::port::cluster::{CLOCK_TOLERANCE_MS, HostFacts, Impairment};
 use openraft::ServerState;
 use std::collections::BTreeMap;
@@ -46,9 +45,6 @@ async fn run(inner: Weak<Inner>) {
 /// Sends a health request to each other member and an echo request to each other voter, without
 /// waiting for the responses.
 fn request_reports(inner: &Inner) {
-    if !inner.view.read().has(Feature::MemberHealth) {
-        return;
-    }
     let membership = inner.raft.metrics().borrow().membership_config.clone();
     let others = membership.nodes().filter(|(id, _)| **id != inner.local.id);
     let others: BTreeMap<_, _> = others.collect();
@@ -247,7 +243,7 @@ impl Cluster {
         let knows_time = || {
             let metrics = inner.raft.metrics();
             let voters = metrics.borrow().membership_config.voter_ids().count() as u64;
-            !inner.view.read().has(Feature::MemberHealth) || health.clock.read().clocks * 2 > voters
+            health.clock.read().clocks * 2 > voters
         };
         let is_leader_slow = || {
             self.leader()

@@ -16,7 +16,6 @@ use crate::raft::usage::Usage;
 use crate::watch;
 use baton_model::duration::millis;
 use baton_model::ids::LogIndex;
-use baton_model::level::Feature;
 use baton_model::port::cluster::{
     HostFacts, Impairment, MemberHealth, SLOW_SYNC_MS, StorageHealth,
 };
@@ -250,15 +249,6 @@ impl Health {
 }
 
 impl HealthReport {
-    /// Removes what a member of a cluster at this feature level may be unable to read.
-    pub(crate) fn for_level(mut self, level: u32) -> Self {
-        self.storage
-            .take_if(|_| !Feature::StorageHealth.is_in(level));
-        self.quorum_round_trip
-            .take_if(|_| !Feature::SlowClusters.is_in(level));
-        self
-    }
-
     fn for_operators(self, round_trip: Option<Duration>) -> MemberHealth {
         MemberHealth {
             applied: LogIndex(self.applied),

@@ -16,7 +16,7 @@ use crate::raft::types::RaftId;
 use baton_model::command::Command;
 use baton_model::deadlines;
 use baton_model::ids::{ConductorId, LogIndex};
-use baton_model::level::{self, Feature, LEVEL};
+use baton_model::level::{self, LEVEL};
 use baton_model::object::revocation::Revoked;
 #[cfg(feature = "next-version")]
 use baton_model::state::Change;
@@ -230,11 +230,9 @@ impl MembershipUpkeep {
         let records = strays.iter().filter_map(|id| state.conductor(*id));
         self.hosts
             .extend(records.map(|record| record.host.to_string()));
-        if state.has(Feature::Revocations) {
-            for host in self.hosts.difference(&members) {
-                let command = Revoked::Host(host).command(&state, index, &cluster.env());
-                cluster.propose(command).await.ok()?;
-            }
+        for host in self.hosts.difference(&members) {
+            let command = Revoked::Host(host).command(&state, index, &cluster.env());
+            cluster.propose(command).await.ok()?;
         }
         self.hosts = members;
         Some(())

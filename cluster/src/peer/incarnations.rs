@@ -21,6 +21,7 @@
 use crate::codec::peer::{Process, Refusal};
 use crate::raft::types::RaftId;
 use baton_model::ids::StartCount;
+use baton_model::level::{FLOOR, LAST_RELEASE};
 use baton_model::planted::planted;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -195,20 +196,29 @@ impl PeerProcesses {
     }
 
     /// Checks that the process supports the cluster's feature level (the version of its data
-    /// format).
+    /// format), and that of the last release.
     ///
     /// # Errors
     /// The process runs too old a version of baton.
     pub fn check_version(&self, process: Process) -> Result<(), Denied> {
         let level = self.known(0).level;
-        if process.level >= level {
-            return Ok(());
-        }
-        Err(Denied {
-            reason: format!(
+        // Both sides of the connection log the reason.
+        let reason = if process.level < FLOOR {
+            format!(
+                "a conductor of feature level {} cannot run beside a version after baton {LAST_RELEASE}. Upgrade \
+                 all conductors to {LAST_RELEASE} first; or stop all conductors, install the new version, and start them",
+                process.level
+            )
+        } else if process.level < level {
+            format!(
                 "the cluster uses feature level {level}, and this version of baton has {}; start a newer version",
                 process.level
-            ),
+            )
+        } else {
+            return Ok(());
+        };
+        Err(Denied {
+            reason,
             refusal: Refusal::Now,
         })
     }
@@ -309,8 +319,21 @@ mod tests {
             starts: StartCount(starts),
             nonce: life,
             log_end: 100,
-            level: 1,
+            level: FLOOR,
         }
+    }
+
+    #[test]
+    fn only_a_peer_older_than_the_last_release_is_refused_in_a_cluster_of_an_old_level() {
+        let lives = PeerProcesses::default();
+        let older = Process {
+            level: FLOOR - 1,
+            ..process(1, 11)
+        };
+        let reason = lives.confirm(7, older).unwrap_err().reason;
+        assert!(reason.contains("Upgrade all conductors to 0.8.0 first"));
+        assert!(reason.contains("or stop all conductors"));
+        assert_eq!(lives.greet(7, process(2, 22)), Handshake::Accepted);
     }
 
     #[test]

@@ -475,10 +475,8 @@ impl Link {
                 proof
                     .check(&host)
                     .map_err(|error| self.unreachable(error))?;
-                if self.0.peer != 0 {
-                    self.check(conductor, process, &host)
-                        .map_err(|reason| self.unreachable(reason))?;
-                }
+                self.check(conductor, process, &host)
+                    .map_err(|reason| self.unreachable(reason))?;
                 Ok((stream, process.nonce))
             }
             HelloResponse::Refused { reason, refusal } => {
@@ -498,10 +496,15 @@ impl Link {
     /// Checks that the responder is the expected conductor, and that its process is not outdated
     /// (for example, started on an old copy of the data).
     fn check(&self, conductor: RaftId, process: Process, host: &str) -> Result<(), String> {
+        let dialer = &self.0.dialer;
+        // A host that joins expects no particular conductor.
+        if self.0.peer == 0 {
+            let checked = dialer.processes.check_version(process);
+            return checked.map_err(|denied| denied.reason);
+        }
         if conductor != self.0.peer {
             return Err(format!("conductor {conductor} answers there"));
         }
-        let dialer = &self.0.dialer;
         if let Some(known) = dialer.member(conductor)
             && known.host != host
         {

@@ -17,6 +17,7 @@ mod format;
 mod health;
 mod limits;
 mod power_cut;
+mod released;
 mod sessions;
 mod storage_suite;
 mod support;

@@ -62,7 +62,6 @@ async fn commit(cluster: &Cluster, command: Command) {
 }
 
 async fn create(cluster: &Cluster, number: u64, version: u64) {
-    commit(cluster, Command::RaiseLevel(LEVEL)).await;
     commit(
         cluster,
         Command::NodeCreate(Box::new(record(number, version))),
@@ -184,7 +183,6 @@ async fn the_state_is_readable_while_an_allocation_waits_for_a_config_drive() {
     let disk = MemDisk::default();
     let storage = Storage::Memory(disk.clone());
     let cluster = open(&storage, "").await.unwrap();
-    commit(&cluster, Command::RaiseLevel(LEVEL)).await;
     let mut node = record(1, 0);
     (node.provision_state, node.power_state) = (ProvisionState::Available, Some(PowerState::Off));
     commit(&cluster, Command::NodeCreate(Box::new(node))).await;

@@ -2,9 +2,7 @@
 
 use crate::support::rack::{Conductor, Endpoint, Rack};
 use crate::support::{eventually, rewrite};
-use crate::upgrades::rolling::{
-    FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE, SIXTH_RELEASE, THIRD_RELEASE, released,
-};
+use crate::upgrades::rolling::last_release;
 use rustix::process::Signal;
 use serde_json::json;
 use std::path::Path;
@@ -123,13 +121,9 @@ fn a_conductor_keeps_its_vote_if_another_fails_while_it_hands_over() {
 #[test]
 #[ignore = "needs history"]
 fn the_majority_is_also_checked_if_the_leader_runs_the_last_release() {
-    leave_with_a_leader_of(LAST_RELEASE);
-}
-
-fn leave_with_a_leader_of(version: &str) {
     let dir = tempfile::tempdir().expect("a directory");
     let mut rack = three(dir.path());
-    let old = released(version).display().to_string();
+    let old = last_release().display().to_string();
     rack.at_mut(1).start_program(&old);
     rack.at_mut(2).start();
     rack.at_mut(3).start_program(&old);
@@ -147,36 +141,4 @@ fn leave_with_a_leader_of(version: &str) {
     }
     eventually("one member", || (members(rack.at(1))? == 1).then_some(()));
     rack.write(1);
-}
-
-mod nightly {
-    use super::*;
-
-    /// Quicker: `the_majority_is_also_checked_if_the_leader_runs_the_last_release`.
-    #[test]
-    #[ignore = "needs history"]
-    fn the_majority_is_also_checked_if_the_leader_runs_the_third_release() {
-        leave_with_a_leader_of(THIRD_RELEASE);
-    }
-
-    /// Quicker: `the_majority_is_also_checked_if_the_leader_runs_the_last_release`.
-    #[test]
-    #[ignore = "needs history"]
-    fn the_majority_is_also_checked_if_the_leader_runs_the_fourth_release() {
-        leave_with_a_leader_of(FOURTH_RELEASE);
-    }
-
-    /// Quicker: `the_majority_is_also_checked_if_the_leader_runs_the_last_release`.
-    #[test]
-    #[ignore = "needs history"]
-    fn the_majority_is_also_checked_if_the_leader_runs_the_fifth_release() {
-        leave_with_a_leader_of(FIFTH_RELEASE);
-    }
-
-    /// Quicker: `the_majority_is_also_checked_if_the_leader_runs_the_last_release`.
-    #[test]
-    #[ignore = "needs history"]
-    fn the_majority_is_also_checked_if_the_leader_runs_the_sixth_release() {
-        leave_with_a_leader_of(SIXTH_RELEASE);
-    }
 }

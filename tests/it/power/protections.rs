@@ -4,7 +4,6 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 use crate::support::{BATON, Dev, Running, eventually, exchange, get, reaches};
-use crate::upgrades::rolling::{FOURTH_RELEASE, released};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::os::unix::process::CommandExt as _;
@@ -166,55 +165,4 @@ fn a_dry_run_refuses_what_the_command_would_refuse_and_changes_nothing() {
         assert_eq!(dev.nodes(1)[NAME][key], before.0[NAME][key], "{key}");
     }
     assert_eq!(dev.machine(NAME)["commands"], before.1);
-}
-
-mod nightly {
-    use super::*;
-
-    /// Quicker: `the_hold_of_a_restore_becomes_a_protection`.
-    #[test]
-    #[ignore = "needs history"]
-    fn fences_become_protections_in_a_rolling_upgrade() {
-        let data = tempfile::tempdir().unwrap();
-        let old = released(FOURTH_RELEASE).display().to_string();
-        let mut dev = Dev::start_with(2, data.path(), &["--program", &old, "--sync-interval=1"]);
-        let names = [NAME, "sim-00001"];
-        let upgrade = |dev: &mut Dev, conductor| {
-            dev.stop_one(conductor);
-            dev.start_one(conductor, Path::new(BATON));
-            eventually("the conductor", || {
-                (dev.nodes(conductor).len() == names.len()).then_some(())
-            });
-        };
-        // 0.4.0 makes the first fence, and this version the second, at feature level 4.
-        for name in names {
-            reaches(&dev, 1, name, "available");
-        }
-        assert!(fence(&dev, 1, names[0], "off"));
-        upgrade(&mut dev, 1);
-        eventually("the fence", || {
-            fence(&dev, 1, names[1], "off").then_some(())
-        });
-        assert!(baton(&dev, "lift lockout sim-* --yes", false).contains("upgrade"));
-        upgrade(&mut dev, 2);
-        upgrade(&mut dev, 3);
-        eventually("the feature level", || {
-            (get(dev.admin(1), "/admin/v1/members")?["feature_level"] == baton_model::level::LEVEL)
-                .then_some(())
-        });
-
-        baton(&dev, "maintenance on sim-* --reason switch --yes", true);
-        baton(&dev, "maintenance off sim-* --yes", false);
-        for (number, name) in names.into_iter().enumerate() {
-            assert_eq!(protections_of(&dev, name), ["fence"]);
-            let button = format!("/v1/machines/{number}/power");
-            exchange(dev.control(), "PUT", &button, r#"{"state": "on"}"#).unwrap();
-            eventually("power sync to switch the machine off", || {
-                (dev.machine(name)["power"] == "off").then_some(())
-            });
-        }
-        eventually("the start", || fence(&dev, 1, NAME, "on").then_some(()));
-        assert_eq!(dev.machine(NAME)["power"], "on");
-        dev.stop();
-    }
 }

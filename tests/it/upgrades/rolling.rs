@@ -18,17 +18,6 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// The version that `scripts/released` builds by default.
-pub(crate) const LAST_RELEASE: &str = "bfc30a2";
-/// 0.6.0, for nightly tests.
-pub(crate) const SIXTH_RELEASE: &str = "7ddc0e4";
-/// 0.5.0, for nightly tests.
-pub(crate) const FIFTH_RELEASE: &str = "619059d";
-/// 0.4.0, for nightly tests.
-pub(crate) const FOURTH_RELEASE: &str = "ba382df";
-/// 0.3.0, for nightly tests.
-pub(crate) const THIRD_RELEASE: &str = "fcc05a3";
-
 /// The number of concurrent clients, each with machines of its own.
 const CLIENTS: usize = 4;
 
@@ -151,22 +140,18 @@ fn replace(dev: &mut Dev, conductor: u8, program: &Path, sent: &AtomicU32) {
     });
 }
 
-/// Returns the program of a released version, and builds it if the cache lacks it.
-pub(crate) fn released(version: &str) -> PathBuf {
+/// Returns the program of the last release, and builds it if the cache lacks it.
+pub(crate) fn last_release() -> PathBuf {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/released");
-    let printed = succeeds(Command::new(script).arg(version));
+    let printed = succeeds(&mut Command::new(script));
     printed.lines().next().expect("a path").into()
 }
 
 #[test]
 #[ignore = "needs history"]
 fn a_rolling_upgrade_and_the_way_back_under_load_are_uneventful() {
-    upgrade_under_load(LAST_RELEASE);
-}
-
-fn upgrade_under_load(version: &str) {
     let data = tempfile::tempdir().expect("a directory");
-    let old = released(version);
+    let old = last_release();
     let program = old.display().to_string();
     let mut dev = Dev::start_timed(
         Timers::Default,
@@ -219,50 +204,4 @@ fn upgrade_under_load(version: &str) {
         assert_eq!(node["last_error"], serde_json::Value::Null, "{name}");
     }
     dev.stop();
-}
-
-mod nightly {
-    use super::*;
-
-    /// Quicker: `a_rolling_upgrade_and_the_way_back`.
-    #[test]
-    #[ignore = "needs history"]
-    fn a_direct_upgrade_from_the_first_release_is_uneventful() {
-        upgrade_under_load("c7da276");
-    }
-
-    /// Quicker: `a_rolling_upgrade_and_the_way_back`.
-    #[test]
-    #[ignore = "needs history"]
-    fn a_direct_upgrade_from_the_second_release_is_uneventful() {
-        upgrade_under_load("011b929");
-    }
-
-    /// Quicker: `a_rolling_upgrade_and_the_way_back`.
-    #[test]
-    #[ignore = "needs history"]
-    fn a_direct_upgrade_from_the_third_release_is_uneventful() {
-        upgrade_under_load(THIRD_RELEASE);
-    }
-
-    /// Quicker: `a_rolling_upgrade_and_the_way_back`.
-    #[test]
-    #[ignore = "needs history"]
-    fn a_direct_upgrade_from_the_fourth_release_is_uneventful() {
-        upgrade_under_load(FOURTH_RELEASE);
-    }
-
-    /// Quicker: `a_rolling_upgrade_and_the_way_back`.
-    #[test]
-    #[ignore = "needs history"]
-    fn a_direct_upgrade_from_the_fifth_release_is_uneventful() {
-        upgrade_under_load(FIFTH_RELEASE);
-    }
-
-    /// Quicker: `a_rolling_upgrade_and_the_way_back`.
-    #[test]
-    #[ignore = "needs history"]
-    fn a_direct_upgrade_from_the_sixth_release_is_uneventful() {
-        upgrade_under_load(SIXTH_RELEASE);
-    }
 }

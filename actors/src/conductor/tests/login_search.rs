@@ -154,7 +154,6 @@ impl Site {
             .with(BMC, |one| one.takes_passwords = true);
         site.add("first");
         site.add("first");
-        site.world.cluster.commit(Command::RaiseLevel(7));
         let peers = Arc::new(Probers::default());
         for number in 1..=conductors {
             let conductor = site.world.conductor(number);

@@ -29,7 +29,6 @@ impl Chassis {
         };
         chassis.change_on_bmc("old");
         chassis.change_in_baton("old");
-        chassis.world.cluster.commit(Command::RaiseLevel(3));
         for number in 1..=3 {
             let conductor = chassis.world.conductor(number);
             conductor.is_up().await;

@@ -33,13 +33,20 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::cell::Cell;
 
-/// The level of a new cluster, and of every field and variant that is not marked with [`Since`].
+/// The level of an empty log, and of every field and variant that is not marked with [`Since`].
 pub const FIRST: u32 = 1;
+
+/// The last release, from which a cluster can be upgraded while it runs.
+pub const LAST_RELEASE: &str = "0.8.0";
+
+/// The level of the last release, which all code but `apply` and the decoders assumes. Peers below
+/// it are refused, and a conductor raises its cluster to it before it proposes anything else.
+pub const FLOOR: u32 = 8;
 
 /// The highest feature level in this source code, not counting the cargo feature `next-version`.
 /// Increase it after each release. New [`Since`] fields and variants belong to this level, and so
 /// does any change of how `apply` executes Raft log entries.
-const OWN: u32 = 8;
+const OWN: u32 = 9;
 
 /// The level that the feature `next-version` stands for.
 pub const NEXT: u32 = OWN + 1;

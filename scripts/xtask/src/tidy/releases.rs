@@ -17,6 +17,7 @@ const BY_COMMIT: &[(&str, &str)] = &[
     ("619059d", "0.5.0"),
     ("7ddc0e4", "0.6.0"),
     ("bfc30a2", "0.7.0"),
+    ("0c3b08f", "0.8.0"),
 ];
 
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {

@@ -1,20 +1,22 @@
 //! Tests that the files which a released version has written for a site keep working: the
 //! configuration, invitations, backups, tokens and logins.
 
-use super::{Lab, RAMDISK, fails, succeeds};
+use super::{Lab, fails, succeeds};
 use crate::support::{BATON, eventually};
-use crate::upgrades::rolling::{
-    FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE, SIXTH_RELEASE, THIRD_RELEASE, released,
-};
+use crate::upgrades::released::versions;
+use crate::upgrades::rolling::last_release;
 use std::fs;
 use std::process::Command;
 
 const NODE: &str = r#"--json {"driver":"ipmi","name":"n1"}"#;
 
+/// The API port in the files of `tests/released/site.sh`.
+const STORED_PORT: u16 = 17_485;
+
 impl Lab {
-    fn of_release(version: &str) -> Self {
+    fn of_last_release() -> Self {
         Self {
-            program: released(version).display().to_string(),
+            program: last_release().display().to_string(),
             ..Self::new()
         }
     }
@@ -29,11 +31,7 @@ impl Lab {
     /// Adds a user at c1, and writes the token to the file `USER.token`.
     fn add_user(&self, user: &str, role: &str) {
         let line = format!("user add {user} --role {role} --config c1/baton.toml");
-        // A new cluster refuses users until its feature level has risen.
-        let token = eventually("the token", || {
-            let output = self.baton(&line).output().unwrap();
-            output.status.success().then_some(output.stdout)
-        });
+        let token = succeeds(&mut self.baton(&line));
         fs::write(self.path(&format!("{user}.token")), token).unwrap();
     }
 
@@ -46,11 +44,7 @@ impl Lab {
 #[test]
 #[ignore = "needs history"]
 fn tokens_and_login_files_of_the_last_release_keep_their_rights() {
-    keep_logins(LAST_RELEASE);
-}
-
-fn keep_logins(version: &str) {
-    let mut lab = Lab::of_release(version);
+    let mut lab = Lab::of_last_release();
     succeeds(&mut lab.first("c1"));
     let old = lab.run("c1", 1);
     for (user, role) in [("ann", "admin"), ("rita", "reader"), ("rob", "admin")] {
@@ -81,41 +75,40 @@ fn keep_logins(version: &str) {
 }
 
 #[test]
-#[ignore = "needs history"]
-fn a_site_backup_of_the_last_release_restores_the_site() {
-    restore_site(LAST_RELEASE);
-}
-
-fn restore_site(version: &str) {
-    let mut lab = Lab::of_release(version);
-    succeeds(&mut lab.first("c1"));
-    let (old, password) = (lab.run("c1", 1), lab.password("c1"));
-    assert!(lab.api("c1", 1, &password, "nodes", NODE).ends_with("201"));
-    lab.add_user("ann", "admin");
-    succeeds(&mut lab.log_in("ann"));
-    fs::copy(lab.back_up("c1"), lab.path("saved")).unwrap();
-    fs::copy(lab.path("c1/backup.key"), lab.path("key")).unwrap();
-    drop(old);
-    fs::remove_dir_all(lab.path("c1")).unwrap();
-
-    lab.program = BATON.to_owned();
-    succeeds(&mut lab.setup("c1 --restore saved --key key"));
-    let _restored = lab.run("c1", 1);
-    assert_eq!(lab.read("c1/images/agent.initramfs"), RAMDISK);
-    assert!(succeeds(&mut lab.laptop("ann", "nodes")).contains("n1"));
-    // An invitation needs the key of the certificate authority.
-    let _second = lab.add("c1", 2);
-    assert!(lab.has_node("c2", 2, &password));
+#[ignore = "needs programs"]
+fn the_site_backup_and_the_login_files_of_each_release_restore_the_site() {
+    let archives = versions().into_iter().map(|one| one.join("site.tar.gz"));
+    let archives = Vec::from_iter(archives.filter(|archive| archive.exists()));
+    // Releases before 0.4.0 have neither.
+    assert_eq!(archives.len(), versions().len() - 3);
+    for archive in archives {
+        let lab = Lab {
+            port: STORED_PORT,
+            ..Lab::empty(tempfile::tempdir().unwrap())
+        };
+        succeeds(lab.command("tar", "-xzf").arg(archive));
+        succeeds(&mut lab.setup("c1 --restore site.backup --key backup.key"));
+        // The stored certificate expires after five years.
+        succeeds(&mut lab.setup("c1 --renew"));
+        let _restored = lab.run("c1", 1);
+        assert_eq!(lab.read("c1/images/agent.initramfs"), "a ramdisk\n");
+        for user in ["admin", "admin-with-token"] {
+            let users = succeeds(&mut lab.laptop(user, "user list"));
+            assert!(users.contains("reader-with-token"), "{users}");
+        }
+        let reader = |line| lab.laptop("reader-with-token", line);
+        assert!(succeeds(&mut reader("nodes")).contains("n1"));
+        fails(&mut reader("user list"), "administrators");
+        // An invitation needs the key of the certificate authority.
+        let _second = lab.add("c1", 2);
+        assert!(lab.has_node("c2", 2, &lab.password("c1")));
+    }
 }
 
 #[test]
 #[ignore = "needs history"]
 fn a_site_and_the_invitations_of_the_last_release_keep_working() {
-    upgrade_site(LAST_RELEASE);
-}
-
-fn upgrade_site(version: &str) {
-    let mut lab = Lab::of_release(version);
+    let mut lab = Lab::of_last_release();
     succeeds(&mut lab.first("c1"));
     let first = lab.run("c1", 1);
     succeeds(&mut lab.baton("setup --dir c1 --invite c2=127.0.0.2 --invite c3=127.0.0.3"));
@@ -154,15 +147,6 @@ fn upgrade_site(version: &str) {
     succeeds(&mut lab.baton("cluster backup saved --config c1/baton.toml"));
     succeeds(&mut lab.baton("setup --dir c1 --invite c4=127.0.0.4"));
 
-    if version == THIRD_RELEASE {
-        // Its invitations lack the keys, which the others get with a new invitation.
-        fails(
-            &mut lab.baton("setup --dir c3 --renew"),
-            "on a conductor that has it",
-        );
-        succeeds(&mut lab.baton("setup --dir c1 --keep-backups 7 --invite c3=127.0.0.3"));
-        succeeds(&mut lab.baton("setup --dir c3 --join c3.invitation"));
-    }
     for options in ["--renew", "--backup"] {
         succeeds(&mut lab.baton(&format!("setup --dir c3 {options}")));
     }
@@ -177,78 +161,4 @@ fn upgrade_site(version: &str) {
     succeeds(&mut lab.baton("setup --dir c2 --join c2.invitation"));
     let _second = lab.run("c2", 2);
     lab.wait_for_three_voters();
-}
-
-mod nightly {
-    use super::*;
-
-    /// Quicker: `tokens_and_login_files_of_the_last_release`.
-    #[test]
-    #[ignore = "needs history"]
-    fn tokens_and_login_files_of_the_fourth_release_keep_their_rights() {
-        keep_logins(FOURTH_RELEASE);
-    }
-
-    /// Quicker: `tokens_and_login_files_of_the_last_release`.
-    #[test]
-    #[ignore = "needs history"]
-    fn tokens_and_login_files_of_the_fifth_release_keep_their_rights() {
-        keep_logins(FIFTH_RELEASE);
-    }
-
-    /// Quicker: `tokens_and_login_files_of_the_last_release`.
-    #[test]
-    #[ignore = "needs history"]
-    fn tokens_and_login_files_of_the_sixth_release_keep_their_rights() {
-        keep_logins(SIXTH_RELEASE);
-    }
-
-    /// Quicker: `a_site_backup_of_the_last_release`.
-    #[test]
-    #[ignore = "needs history"]
-    fn a_site_backup_of_the_fourth_release_restores_the_site() {
-        restore_site(FOURTH_RELEASE);
-    }
-
-    /// Quicker: `a_site_backup_of_the_last_release`.
-    #[test]
-    #[ignore = "needs history"]
-    fn a_site_backup_of_the_fifth_release_restores_the_site() {
-        restore_site(FIFTH_RELEASE);
-    }
-
-    /// Quicker: `a_site_backup_of_the_last_release`.
-    #[test]
-    #[ignore = "needs history"]
-    fn a_site_backup_of_the_sixth_release_restores_the_site() {
-        restore_site(SIXTH_RELEASE);
-    }
-
-    /// Quicker: `a_site_and_the_invitations_of_the_last_release`.
-    #[test]
-    #[ignore = "needs history"]
-    fn a_site_and_the_invitations_of_the_third_release_keep_working() {
-        upgrade_site(THIRD_RELEASE);
-    }
-
-    /// Quicker: `a_site_and_the_invitations_of_the_last_release`.
-    #[test]
-    #[ignore = "needs history"]
-    fn a_site_and_the_invitations_of_the_fourth_release_keep_working() {
-        upgrade_site(FOURTH_RELEASE);
-    }
-
-    /// Quicker: `a_site_and_the_invitations_of_the_last_release`.
-    #[test]
-    #[ignore = "needs history"]
-    fn a_site_and_the_invitations_of_the_fifth_release_keep_working() {
-        upgrade_site(FIFTH_RELEASE);
-    }
-
-    /// Quicker: `a_site_and_the_invitations_of_the_last_release`.
-    #[test]
-    #[ignore = "needs history"]
-    fn a_site_and_the_invitations_of_the_sixth_release_keep_working() {
-        upgrade_site(SIXTH_RELEASE);
-    }
 }

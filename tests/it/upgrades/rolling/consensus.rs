@@ -1,19 +1,19 @@
 //! Raft works between this version and the last release, which can have another openraft.
 
-use super::{FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE, SIXTH_RELEASE, released};
+use super::last_release;
 use crate::support::rack::{Endpoint, Rack};
 use crate::support::{BATON, rewrite};
 
 #[test]
 #[ignore = "needs history"]
 fn an_upgraded_member_works_with_a_majority_of_the_last_release() {
-    mixed_cluster(&released(LAST_RELEASE).display().to_string(), BATON);
+    mixed_cluster(&last_release().display().to_string(), BATON);
 }
 
 #[test]
 #[ignore = "needs history"]
 fn a_member_of_the_last_release_works_with_an_upgraded_majority() {
-    mixed_cluster(BATON, &released(LAST_RELEASE).display().to_string());
+    mixed_cluster(BATON, &last_release().display().to_string());
 }
 
 /// Makes a snapshot, an election and leadership transfers cross the versions. c1 and c2 run the
@@ -60,35 +60,4 @@ fn mixed_cluster(majority: &str, minority: &str) {
     rack.at_mut(1).start_program(majority);
     rack.settle();
     rack.stop_all();
-}
-
-mod nightly {
-    use super::*;
-
-    /// Quicker: `a_member_of_the_last_release_works`.
-    #[test]
-    #[ignore = "needs history"]
-    fn raft_works_with_the_older_openraft_of_the_fourth_release() {
-        let old = released(FOURTH_RELEASE).display().to_string();
-        mixed_cluster(&old, BATON);
-        mixed_cluster(BATON, &old);
-    }
-
-    /// Quicker: `a_member_of_the_last_release_works`.
-    #[test]
-    #[ignore = "needs history"]
-    fn raft_works_with_the_fifth_release() {
-        let old = released(FIFTH_RELEASE).display().to_string();
-        mixed_cluster(&old, BATON);
-        mixed_cluster(BATON, &old);
-    }
-
-    /// Quicker: `a_member_of_the_last_release_works`.
-    #[test]
-    #[ignore = "needs history"]
-    fn raft_works_with_the_sixth_release() {
-        let old = released(SIXTH_RELEASE).display().to_string();
-        mixed_cluster(&old, BATON);
-        mixed_cluster(BATON, &old);
-    }
 }

@@ -1,7 +1,6 @@
-//! A rolling upgrade keeps config drives and old history. From 0.3.0, it moves them to the value
-//! file.
+//! A rolling upgrade keeps config drives and old history.
 
-use super::{FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE, SIXTH_RELEASE, THIRD_RELEASE, released};
+use super::last_release;
 use crate::support::rack::{Conductor, Endpoint, Rack};
 use crate::support::{BATON, eventually, rewrite};
 use serde_json::{Value, json};
@@ -40,12 +39,8 @@ fn history(by: &Conductor) -> Vec<Value> {
 #[test]
 #[ignore = "needs history"]
 fn large_records_stay_whole_in_a_rolling_upgrade() {
-    upgrade_large_records(LAST_RELEASE);
-}
-
-fn upgrade_large_records(version: &str) {
     let dir = tempfile::tempdir().unwrap();
-    let old = released(version).display().to_string();
+    let old = last_release().display().to_string();
     let mut rack = Rack::configure(dir.path(), &[(); 3].map(|()| Endpoint::loopback()), None);
     for one in &mut rack.conductors {
         let fake = "enabled_boot_interfaces = ['fake']\nenabled_deploy_interfaces = ['fake']\n\
@@ -69,16 +64,13 @@ fn upgrade_large_records(version: &str) {
         |path| String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).contains(&text);
 
     for (number, program) in [(1, BATON), (2, BATON), (2, &old), (2, BATON), (3, BATON)] {
-        if version == THIRD_RELEASE {
-            assert!(!has_drive(rack.at(1).data().join("values")));
-        }
         rack.at_mut(number).stop();
         rack.at_mut(number).start_program(program);
         assert_eq!(history(rack.at(number)), rows);
     }
     for number in 1..=3 {
         let values = rack.at(number).data().join("values");
-        eventually("the migration", || has_drive(values.clone()).then_some(()));
+        eventually("the value file", || has_drive(values.clone()).then_some(()));
         rack.at_mut(number).kill();
         rack.at_mut(number).start();
         assert_eq!(history(rack.at(number)), rows);
@@ -96,36 +88,4 @@ fn upgrade_large_records(version: &str) {
     provision(rack.at(1), &json!({"target": "deleted"}));
     assert_eq!(history(rack.at(3))[..rows.len()], rows);
     rack.stop_all();
-}
-
-mod nightly {
-    use super::*;
-
-    /// Quicker: `large_records_stay_whole`.
-    #[test]
-    #[ignore = "needs history"]
-    fn large_records_of_the_third_release_move_to_the_value_file() {
-        upgrade_large_records(THIRD_RELEASE);
-    }
-
-    /// Quicker: `large_records_stay_whole`.
-    #[test]
-    #[ignore = "needs history"]
-    fn large_records_of_the_fourth_release_stay_whole() {
-        upgrade_large_records(FOURTH_RELEASE);
-    }
-
-    /// Quicker: `large_records_stay_whole`.
-    #[test]
-    #[ignore = "needs history"]
-    fn large_records_of_the_fifth_release_stay_whole() {
-        upgrade_large_records(FIFTH_RELEASE);
-    }
-
-    /// Quicker: `large_records_stay_whole`.
-    #[test]
-    #[ignore = "needs history"]
-    fn large_records_of_the_sixth_release_stay_whole() {
-        upgrade_large_records(SIXTH_RELEASE);
-    }
 }

@@ -1,7 +1,7 @@
 //! Rolling upgrades and rollbacks in which a deployment and a firmware update are running each time
 //! a conductor is restarted with another version.
 
-use super::{FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE, SIXTH_RELEASE, THIRD_RELEASE, released};
+use super::last_release;
 use crate::hardware::firmware::update;
 use crate::support::{BATON, Dev, Timers, eventually, exchange, get, reaches, rewrite};
 use rustix::process::Signal;
@@ -119,11 +119,7 @@ impl Work {
 #[test]
 #[ignore = "needs history"]
 fn deployments_and_firmware_updates_survive_a_rollback_and_an_upgrade() {
-    upgrade_during_work(LAST_RELEASE);
-}
-
-fn upgrade_during_work(version: &str) {
-    let (old, new) = (released(version), Path::new(BATON));
+    let (old, new) = (last_release(), Path::new(BATON));
     // In the second restart, the old version takes over operations that the new version began. In
     // the last restart, the new version takes over from the old one. All conductors then run the
     // new version, so the cluster enables the new features (raises its feature level) while the
@@ -179,43 +175,4 @@ fn upgrade_during_work(version: &str) {
         work.expect_success(&dev);
     }
     dev.stop();
-}
-
-mod nightly {
-    use super::*;
-
-    /// Quicker: `deployments_and_firmware_updates_survive_a_rollback`.
-    #[test]
-    #[ignore = "needs history"]
-    fn deployments_and_firmware_updates_survive_a_direct_upgrade_from_the_second_release() {
-        upgrade_during_work("011b929");
-    }
-
-    /// Quicker: `deployments_and_firmware_updates_survive_a_rollback`.
-    #[test]
-    #[ignore = "needs history"]
-    fn deployments_and_firmware_updates_survive_a_direct_upgrade_from_the_third_release() {
-        upgrade_during_work(THIRD_RELEASE);
-    }
-
-    /// Quicker: `deployments_and_firmware_updates_survive_a_rollback`.
-    #[test]
-    #[ignore = "needs history"]
-    fn deployments_and_firmware_updates_survive_a_direct_upgrade_from_the_fourth_release() {
-        upgrade_during_work(FOURTH_RELEASE);
-    }
-
-    /// Quicker: `deployments_and_firmware_updates_survive_a_rollback`.
-    #[test]
-    #[ignore = "needs history"]
-    fn deployments_and_firmware_updates_survive_a_direct_upgrade_from_the_fifth_release() {
-        upgrade_during_work(FIFTH_RELEASE);
-    }
-
-    /// Quicker: `deployments_and_firmware_updates_survive_a_rollback`.
-    #[test]
-    #[ignore = "needs history"]
-    fn deployments_and_firmware_updates_survive_a_direct_upgrade_from_the_sixth_release() {
-        upgrade_during_work(SIXTH_RELEASE);
-    }
 }

@@ -7,7 +7,6 @@ use super::Inner;
 use crate::image::{Image, Images};
 use baton_model::ids::{ConductorId, NodeId};
 use baton_model::json::Json;
-use baton_model::level::Feature;
 use baton_model::node::record::NodeRecord;
 use baton_model::ownership::ConductorStatus;
 use baton_model::port::BoxFuture;
@@ -148,10 +147,7 @@ impl Inner {
 
     /// Completes a verified image in the background, and has these conductors copy it. So the
     /// conversion overlaps the boot, and a takeover needs no further one.
-    pub(super) fn complete_later(self: &Arc<Self>, image: Image, mut to: BTreeSet<ConductorId>) {
-        if !self.records.state.read().has(Feature::ImageCopies) {
-            to.clear();
-        }
+    pub(super) fn complete_later(self: &Arc<Self>, image: Image, to: BTreeSet<ConductorId>) {
         let (this, key) = (Arc::clone(self), (image.ready_key().into(), to.clone()));
         let work = async move {
             let result = match Box::pin(this.images.complete(image)).await {

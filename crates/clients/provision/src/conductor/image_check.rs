@@ -10,7 +10,6 @@ use baton_model::causes::with_causes;
 use baton_model::ids::{ConductorId, NodeId};
 use baton_model::image_facts::ImageFacts;
 use baton_model::json::Json;
-use baton_model::level::Feature;
 use baton_model::node::ramdisk::BootMethod;
 use baton_model::node::record::NodeRecord;
 use baton_model::ownership::others;
@@ -93,9 +92,6 @@ impl Inner {
             unbootable,
             doubtful,
         };
-        if !self.records.state.read().has(Feature::ImageCopies) {
-            return Ok(checked(digits, Default::default()));
-        }
         let nodes: Arc<[_]> = nodes.into();
         let without_files = self.check_boot_files(&nodes).await?;
         let tenancy = |_: &Self, node: &NodeRecord| Some((node.owner.clone(), node.lessee.clone()));
@@ -114,8 +110,6 @@ impl Inner {
                 set_checksum(&mut node, digits.as_deref());
             }
         }
-        // An older conductor reserves no room for a conversion.
-        let may_defer = !is_dry_run && self.records.state.read().has(Feature::ImageReservations);
         for Group {
             first, conductors, ..
         } in groups
@@ -129,7 +123,7 @@ impl Inner {
             let Some(image) = self.served_image(images, &node).await? else {
                 continue;
             };
-            if may_defer && image.is_original() {
+            if !is_dry_run && image.is_original() {
                 self.complete_later(image.clone(), BTreeSet::new());
                 // This fails if a conductor has little room, or if the conversion was quicker.
                 if self.distribute(images, &image, &conductors).await.is_ok() {

@@ -45,7 +45,7 @@ pub(super) fn attempt(node: &NodeRecord, served: Served, append: &str) -> Result
         node: node.id,
         name: node.name.clone(),
         key: served.token.into(),
-        agent_keys: Vec::new(),
+        agent_key: None,
         image,
         parameters: Parameters {
             append: command_line(node, append).into(),

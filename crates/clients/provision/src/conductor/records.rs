@@ -17,7 +17,6 @@ use baton_model::boot_report::{BootReport, BootReporter, is_found_by_bmc, list_m
 use baton_model::hardware::{NetworkInterface, StorageInterface};
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
-use baton_model::level::Feature;
 use baton_model::machine::{FirmwareFile, FirmwareSource, Flow};
 use baton_model::node::architecture::ARM64;
 use baton_model::node::jobs;
@@ -125,7 +124,7 @@ impl Records {
             node.provision_state,
             ProvisionState::Inspecting | ProvisionState::InspectWait
         );
-        let (ramdisk, level) = (Ramdisk::of(node), self.state.read().level());
+        let ramdisk = Ramdisk::of(node);
         let append = info.get("kernel_append_params").and_then(Value::as_str);
         let append = append.map(|text| text.replace("%default%", &self.options.append));
         let mut append = append.unwrap_or_else(|| self.options.append.to_string());
@@ -147,7 +146,7 @@ impl Records {
             node: node.id,
             name: node.name.clone(),
             key: ramdisk.as_ref().map_or("", Ramdisk::files_token).into(),
-            agent_keys: agent_keys(node, level),
+            agent_key: agent_key(node),
             image: self.options.ramdisks.of(node)?,
             parameters: Parameters {
                 append: append.into(),
@@ -192,7 +191,7 @@ impl Records {
             node: NodeId(Uuid::nil()),
             name: None,
             key: if is_arm { ARM_DISCOVERY } else { DISCOVERY }.into(),
-            agent_keys: Vec::new(),
+            agent_key: None,
             image,
             parameters: Parameters {
                 append: format!("{} {}", options.append, options.inspection_append).into(),
@@ -221,30 +220,19 @@ impl Records {
     }
 }
 
-/// Returns the URL keys that grant access to the image and the config drive. The agent's own key is
-/// derived from the agent token, so every conductor can compute the key. `level` is the cluster's
-/// feature level.
-fn agent_keys(node: &NodeRecord, level: u32) -> Vec<Secret<Box<str>>> {
+/// Returns the URL key that grants access to the image and the config drive. It is derived from the
+/// agent token, so every conductor can compute it.
+fn agent_key(node: &NodeRecord) -> Option<Secret<Box<str>>> {
     let is_deployment = Flow::of(node.provision_state) == Some(Flow::Deploy);
-    let Some(ramdisk) = Ramdisk::of(node).filter(|_| is_deployment) else {
-        return Vec::new();
-    };
-    let own = HEXLOWER.encode(&sign(ramdisk.token().as_bytes(), "files"));
-    // Below feature level 3, the key of the boot files is valid too. Older conductors accept only
-    // that key, and behind a virtual IP address the agent's request can reach any conductor.
-    let legacy = (!Feature::AgentFilesKey.is_in(level)).then(|| ramdisk.files_token());
-    let keys = legacy.into_iter().chain([own.as_str()]);
-    keys.map(|key| Secret::new(key.into())).collect()
+    let ramdisk = Ramdisk::of(node).filter(|_| is_deployment)?;
+    let key = HEXLOWER.encode(&sign(ramdisk.token().as_bytes(), "files"));
+    Some(Secret::new(key.into()))
 }
 
 /// Whether `key` opens any file of the node's ramdisk or deployment.
-fn has_key(node: &NodeRecord, level: u32, key: &str) -> bool {
+fn has_key(node: &NodeRecord, key: &str) -> bool {
     let ramdisk = Ramdisk::of(node).filter(|ramdisk| !ramdisk.files_token().is_empty());
-    let is_agent = || {
-        agent_keys(node, level)
-            .iter()
-            .any(|own| is_same(key, own.expose()))
-    };
+    let is_agent = || agent_key(node).is_some_and(|own| is_same(key, own.expose()));
     ramdisk.is_some_and(|ramdisk| is_same(key, ramdisk.files_token()) || is_agent())
 }
 
@@ -298,18 +286,16 @@ impl Attempts for Records {
         if let Some(served) = Served::of(&node).filter(|served| is_same(key, &served.token)) {
             return live::attempt(&node, served, &self.options.append).ok();
         }
-        let level = self.state.read().level();
         // Otherwise anybody could make this conductor read the config drive from disk.
-        has_key(&node, level, key).then(|| self.attempt(&node).ok())?
+        has_key(&node, key).then(|| self.attempt(&node).ok())?
     }
 
     fn is_current(&self, node: NodeId, key: &str) -> bool {
         let Some(record) = self.record(node) else {
             return node.0.is_nil();
         };
-        let level = self.state.read().level();
         Served::of(&record).is_some_and(|served| is_same(key, &served.token))
-            || has_key(&record, level, key)
+            || has_key(&record, key)
     }
 
     fn network_data(&self, node: NodeId) -> Option<NetworkData<'_>> {
@@ -326,9 +312,7 @@ impl Attempts for Records {
     }
 
     fn ramdisk_network_data(&self, node: NodeId) -> Option<NetworkData<'_>> {
-        // All conductors must build the same medium.
-        let has_feature = self.state.read().has(Feature::MediumAddresses);
-        let record = self.record(node).filter(|_| has_feature)?;
+        let record = self.record(node)?;
         let vifs = match record.interfaces.network {
             NetworkInterface::Flat => networks::vifs(&self.state.read(), &record),
             NetworkInterface::Neutron => Vec::new(),
@@ -406,20 +390,16 @@ mod tests {
     }
 
     #[test]
-    fn the_key_of_the_script_opens_the_config_drive_only_until_all_conductors_are_upgraded() {
+    fn the_agent_has_a_key_of_its_own_during_its_deployment() {
         let mut node = deploying("a");
-        let [own] = &agent_keys(&node, 3)[..] else {
-            panic!("one key");
-        };
-        let public = Secret::new("public".into());
-        assert!(*own != public && !agent_keys(&deploying("b"), 3).contains(own));
-        let opens = ["public", own.expose(), "other", ""].map(|key| has_key(&node, 3, key));
+        let own = agent_key(&node).unwrap();
+        assert!(own != Secret::new("public".into()) && own != agent_key(&deploying("b")).unwrap());
+        let opens = ["public", own.expose(), "other", ""].map(|key| has_key(&node, key));
         assert_eq!(opens, [true, true, false, false]);
-        assert_eq!(agent_keys(&node, 2), [public, own.clone()]);
         // The record keeps the config drive for the lifetime of the instance, but the URL key for
         // the drive must become invalid when the deployment ends.
         node.provision_state = ProvisionState::RescueWait;
-        assert_eq!(agent_keys(&node, 3), []);
+        assert_eq!(agent_key(&node), None);
     }
 
     #[test]

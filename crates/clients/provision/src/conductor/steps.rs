@@ -15,7 +15,6 @@ use baton_model::disks::ERASE_STEP;
 use baton_model::hardware::{DeployInterface, PowerDriver};
 use baton_model::json::Json;
 use baton_model::large::Unreadable;
-use baton_model::level::Feature;
 use baton_model::machine::{AgentSteps, BootMode, CallResponse, Flow, Inventory, ProvisionError};
 use baton_model::nic;
 use baton_model::node::boot::{manager, wanted_mode};
@@ -235,8 +234,7 @@ impl Inner {
         // This comes first, because `StepDecision` expects the list to be the last command. A
         // virtual medium has the token of its node, and cannot boot another machine.
         let needs_check = needs_port || BootMethod::of(node) != Some(BootMethod::Media);
-        let needs_disks = self.records.state.read().has(Feature::ErasureRecords)
-            && (flow == Flow::Deploy || flow == Flow::Clean && node.disks.is_some());
+        let needs_disks = flow == Flow::Deploy || flow == Flow::Clean && node.disks.is_some();
         if needs_check || needs_disks {
             found = self.inventory(node, &agent).await;
         }
@@ -350,10 +348,8 @@ impl Inner {
         match &report.state {
             CommandState::Running => Ok(is_running()),
             CommandState::Succeeded(result) => {
-                let has_erased = (flow, &*name) == (Flow::Clean, ERASE_STEP)
-                    && self.records.state.read().has(Feature::ErasureRecords);
-                let has_installed = [WRITE_IMAGE, INSTALL_CONTAINER].contains(&&*name)
-                    && self.records.state.read().has(Feature::Reinstallations);
+                let has_erased = (flow, &*name) == (Flow::Clean, ERASE_STEP);
+                let has_installed = [WRITE_IMAGE, INSTALL_CONTAINER].contains(&&*name);
                 let done = match has_erased {
                     true => {
                         CallResponse::Erased(self.erasure(node, &agent, &commands, result).await?)
@@ -426,10 +422,8 @@ impl Inner {
         if let Some(image) = self.direct.find(node).await? {
             return Ok(Some(DiskImage::Direct(image)));
         }
-        // Conductors below feature level 3 could not take over the installation of a container.
         let detects_bootc = self.records.options.detects_bootc
-            && node.interfaces.deploy == DeployInterface::Autodetect
-            && self.records.state.read().has(Feature::Bootc);
+            && node.interfaces.deploy == DeployInterface::Autodetect;
         match self.images_for(node.id).verify(node).await {
             Ok(image) => Ok(Some(DiskImage::Served(image))),
             Err(ImageError::Container { .. }) if detects_bootc => Ok(None),

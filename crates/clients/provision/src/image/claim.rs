@@ -24,7 +24,6 @@ pub(super) struct Work<'a> {
 
 impl Work<'_> {
     /// Whether a conductor that would get the file from `source` should wait for this work.
-    /// Conductors before feature level 8 name no source.
     pub(super) fn is_worth_waiting(&self, source: Option<&str>) -> bool {
         let is_same = source.is_none_or(|source| source == self.source);
         is_same && self.is_claimed && self.idle < STALLED_AFTER

@@ -10,7 +10,6 @@ use crate::background;
 use crate::file_calls;
 use crate::store::{Coding, Draft, Label, Stored};
 use baton_model::ids::ConductorId;
-use baton_model::level::Feature;
 use baton_model::node::record::NodeRecord;
 use baton_model::ownership::ConductorStatus;
 use baton_model::port::provision::PreparationStage::{Copying, Waiting};
@@ -65,11 +64,8 @@ impl Peers {
         node: &NodeRecord,
         ramdisk: impl Future<Output = Option<Box<str>>>,
     ) -> Option<Box<str>> {
-        let owner = {
-            let state = self.state.read();
-            let owner = state.owner(node).filter(|owner| *owner != self.me);
-            owner.filter(|_| state.has(Feature::ImageReservations))?
-        };
+        let owner = self.state.read().owner(node);
+        let owner = owner.filter(|owner| *owner != self.me)?;
         let request = FileRequest::RamdiskUrl((node.id, ramdisk.await?));
         let url = async {
             loop {
@@ -91,7 +87,6 @@ impl Peers {
             let group = state.conductor(self.me).map(|own| &own.group);
             let all = state.conductors().iter();
             all.filter(|(id, one)| **id != self.me && one.status != ConductorStatus::Down)
-                .filter(|_| state.has(Feature::ImageCopies))
                 .map(|(id, one)| (*id, group == Some(&one.group)))
                 .collect()
         };
@@ -113,20 +108,13 @@ impl Peers {
 
     /// Returns the name of a file, or `Pending`.
     async fn look_up(&self, at: ConductorId, keys: &[&str], source: &str) -> Option<FileResponse> {
-        let keys = keys.iter().map(|key| Box::from(*key));
-        let requests: Vec<_> = if self.state.read().has(Feature::ImageReservations) {
-            let (keys, source) = (keys.collect(), source.into());
-            vec![FileRequest::Find(Box::new(WantedFile { keys, source }))]
-        } else {
-            keys.map(FileRequest::Name).collect()
+        let wanted = WantedFile {
+            keys: keys.iter().map(|key| Box::from(*key)).collect(),
+            source: source.into(),
         };
-        for request in requests {
-            let response = self.try_request(at, request).await?;
-            if let FileResponse::Name(_) | FileResponse::Pending = response {
-                return Some(response);
-            }
-        }
-        None
+        let request = FileRequest::Find(Box::new(wanted));
+        let response = self.try_request(at, request).await?;
+        matches!(response, FileResponse::Name(_) | FileResponse::Pending).then_some(response)
     }
 }
 

@@ -74,9 +74,8 @@ pub struct Attempt {
     /// The key in the URLs of boot files: at least 128 random bits as letters, digits, hyphens and
     /// underscores.
     pub key: Box<str>,
-    /// The keys that are valid in the URLs of the image and the config drive. The agent gets the
-    /// first key. The list is empty except during a deployment.
-    pub agent_keys: Vec<Secret<Box<str>>>,
+    /// The key in the URLs of the image and the config drive; `None` except during a deployment.
+    pub agent_key: Option<Secret<Box<str>>>,
     /// What to boot.
     pub image: BootImage,
     /// The parameters for its kernel.
@@ -215,7 +214,7 @@ impl Files {
     #[must_use]
     pub fn path(attempt: &Attempt, item: Item, image: Option<&Image>) -> String {
         let Attempt { node, key, .. } = attempt;
-        let agent_key = attempt.agent_keys.first().map_or("", |key| key.expose());
+        let agent_key = attempt.agent_key.as_ref().map_or("", |key| key.expose());
         match item {
             Item::Script => "/boot.ipxe".to_owned(),
             // Some BMCs accept only addresses that end in `.iso`.
@@ -331,8 +330,8 @@ impl Files {
         }
         let attempt = self.attempts.find(node, key).ok_or_else(gone)?;
         let is_boot = is_same(key, &attempt.key);
-        let mut agent_keys = attempt.agent_keys.iter();
-        let is_agent = agent_keys.any(|known| is_same(key, known.expose()));
+        let agent_key = attempt.agent_key.as_ref();
+        let is_agent = agent_key.is_some_and(|known| is_same(key, known.expose()));
         let report = |error: &BootError| self.attempts.report_failure(node, &error.to_string());
         Ok(match (name, &attempt.image) {
             (["boot.iso" | "live.iso"], _) if is_boot => {

@@ -386,7 +386,7 @@ async fn deploy(rig: Fixture, device: String) {
         node: NODE,
         name: None,
         key: "a-key".into(),
-        agent_keys: vec![Secret::new("of-the-agent".into())],
+        agent_key: Some(Secret::new("of-the-agent".into())),
         image: BootImage::Iso(BootFile::File("/nowhere".into())),
         parameters: Parameters::default(),
         config_drive: Some(ConfigDrive::read(&json!({ "user_data": "hello" })).unwrap()),

@@ -29,7 +29,7 @@ pub(super) fn attempt(server: &FileServer) -> Attempt {
         node: NODE,
         name: Some("node-7".into()),
         key: KEY.into(),
-        agent_keys: vec![Secret::new(AGENT_KEY.into())],
+        agent_key: Some(Secret::new(AGENT_KEY.into())),
         image: BootImage::Kernel {
             kernel: file("/kernel"),
             ramdisk: file("/ramdisk"),
