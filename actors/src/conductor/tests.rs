@@ -618,8 +618,8 @@ async fn a_login_refused_to_one_conductor_is_not_tried_by_the_next_without_a_rea
         });
         let first = world.conductor(1);
         first.is_up().await;
-        eventually(|| world.record(node).login_refused.is_some()).await;
-        assert_eq!(refused(&world), 1);
+        eventually(|| world.record(node).maintenance).await;
+        assert_eq!(refused(&world), 2, "a login and its early retry");
 
         let second = world.conductor(2);
         second.is_up().await;
@@ -637,14 +637,14 @@ async fn a_login_refused_to_one_conductor_is_not_tried_by_the_next_without_a_rea
                 && error.contains("New credentials in driver_info"),
             "{error}"
         );
-        assert_eq!(refused(&world), 1, "one refused login in all");
+        assert_eq!(refused(&world), 2, "no further login");
 
         // A user's power request causes one more login attempt. This is true even for `second`,
         // which knows of the refused login only from the node record.
         second.power(node, PowerRequest::Off).await.expect("taken");
         eventually(|| !world.record(node).is_locked()).await;
         tokio::time::sleep(Duration::from_secs(300)).await;
-        assert_eq!(refused(&world), 2);
+        assert_eq!(refused(&world), 3);
 
         // The operator corrects the credentials, on any conductor.
         let info = r#"{"ipmi_address": "10.0.0.1", "ipmi_password": "rotated"}"#;
@@ -663,7 +663,7 @@ async fn a_login_refused_to_one_conductor_is_not_tried_by_the_next_without_a_rea
             "{:?}",
             corrected.elapsed()
         );
-        assert_eq!(refused(&world), 2);
+        assert_eq!(refused(&world), 3);
     })
     .await;
 }
@@ -684,9 +684,9 @@ async fn a_login_that_was_repaired_at_the_bmc_works_at_whoever_owns_the_node_nex
         let second = world.conductor(2);
         second.is_up().await;
         // Both conductors learn of the refused login from the node record; only the conductor that
-        // manages the node has tried the BMC.
+        // manages the node has tried the BMC, with one early retry.
         eventually(|| world.record(node).maintenance).await;
-        assert_eq!(refused(&world), 1);
+        assert_eq!(refused(&world), 2);
 
         password(None);
         world.cluster.commit(Command::NodeEdit(EditNode {

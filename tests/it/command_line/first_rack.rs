@@ -364,7 +364,7 @@ fn a_link_to_the_bmc_is_ignored_and_a_named_port_is_used() {
 
 #[test]
 #[ignore = "needs programs"]
-fn a_mirrored_root_is_created_and_a_lost_boot_device_is_reported() {
+fn a_mirrored_root_is_created_once_and_a_lost_boot_device_is_reported() {
     let site = Rehearsal::enroll("--ipmi 1 --redfish 1 --personality idrac --step-ms 50");
     let mirror = r#"{"logical_disks": [{"size_gb": "MAX", "raid_level": "1", "controller": "software", "is_root_volume": true}]}"#;
     site.baremetal(&format!(
@@ -381,6 +381,15 @@ fn a_mirrored_root_is_created_and_a_lost_boot_device_is_reported() {
             .unwrap_or_else(|| panic!("{step}: {activity}"))
     };
     assert!(at("apply_configuration") < at("write_image"));
+
+    // Without a cleaning, the RAID step would delete the arrays that the system has made.
+    site.baremetal("node set sim-00001 --no-automated-clean");
+    site.succeeds(&format!("{deploy} --raid --overwrite"));
+    let raid_steps = |activity: &str| activity.matches("apply_configuration").count();
+    let later = site.machine(1, "/activity").to_string();
+    assert_eq!(raid_steps(&later), raid_steps(&activity), "{later}");
+    let disk = site.machine(1, "/disk");
+    assert!(disk["writes"] == 2 && disk["device"] == "/dev/md127");
 
     let fault = r#"{"machines": "all", "faults": [{"kind": "ignores-boot-device"}]}"#;
     exchange(site.control(), "PUT", "/v1/faults", fault).expect("the simulator accepts it");

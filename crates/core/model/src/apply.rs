@@ -788,6 +788,9 @@ impl Entry<'_> {
             if self.state.has(Feature::Reinstallations) {
                 record.follow_system(old);
             }
+            if self.state.has(Feature::SystemArrays) {
+                record.follow_system_array(old);
+            }
             protections::update_hold(old, &mut record);
             protections::forget_identity(self.state, old, &mut record);
             if self.state.has(Feature::Repairs) {

@@ -304,6 +304,11 @@ features! {
         /// A boot medium has the static addresses of the ramdisk's ports in Neutron.
         MediumAddresses,
     }
+    // Since baton 0.9.0.
+    9 => {
+        /// A node keeps the size of its system's software RAID after an undeployment.
+        SystemArrays,
+    }
 }
 
 impl Feature {

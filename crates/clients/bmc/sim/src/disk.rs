@@ -26,6 +26,8 @@ pub(crate) struct Disk {
     config_drive: Option<Bytes>,
     /// Whether it has an image that was not erased since.
     pub(crate) has_system: bool,
+    /// Whether it is a member of a software RAID with a root volume.
+    pub(crate) has_root_mirror: bool,
     /// Whether the last start of the machine was from this disk.
     pub(crate) is_booted: bool,
 }

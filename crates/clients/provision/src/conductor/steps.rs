@@ -300,8 +300,10 @@ impl Inner {
             StepDecision::List => return self.list(node, flow).await.map(CallResponse::Steps),
             StepDecision::Begin => {
                 let mut document = self.records.document(node);
-                if flow == Flow::Deploy && system_disk::is_fixed(node) {
-                    self.name_system_disk(node, &agent, &commands, &mut document)
+                if flow == Flow::Deploy
+                    && let Some(target) = system_disk::Target::of(node)
+                {
+                    self.name_disk(target, node, &agent, &commands, &mut document)
                         .await?;
                 }
                 let is_last = is_last_try(&commands, number);

@@ -2,21 +2,54 @@
 
 use super::Inner;
 use crate::agent::{Agent, Command, CommandReport, NodeDocument};
-use baton_model::disks::{SAME_DISK, SystemDisk, find_system_disk};
+use baton_model::disks::{
+    APPLY_RAID, ROOT_VOLUME, SAME_DISK, SystemDisk, arrays, find_root_volume, find_system_disk,
+};
 use baton_model::json::Json;
 use baton_model::machine::{Flow, ProvisionError};
 use baton_model::node::record::NodeRecord;
-use baton_model::node::steps::Progress;
+use baton_model::node::steps::{Progress, name};
 use serde_json::{Value, json};
 
-/// Whether the running deployment must write the disk of the former system.
-pub(super) fn is_fixed(node: &NodeRecord) -> bool {
-    let progress = Progress::of(node, Flow::Deploy);
-    let (begun, later) = progress.split();
-    begun
-        .iter()
-        .chain(later)
-        .any(|step| step["args"][SAME_DISK] == true)
+/// A disk that baton finds for the agent.
+#[derive(Clone, Copy)]
+pub(super) enum Target {
+    /// The disk of the former system.
+    SystemDisk,
+    /// The root volume of an existing software RAID.
+    RootVolume,
+}
+
+impl Target {
+    /// Returns the disk that the running deployment must write; `None` if the agent chooses.
+    pub(super) fn of(node: &NodeRecord) -> Option<Self> {
+        let progress = Progress::of(node, Flow::Deploy);
+        let (begun, later) = progress.split();
+        let steps = || begun.iter().chain(later);
+        let has_argument = |key: &str| steps().any(|step| step["args"][key] == true);
+        if has_argument(SAME_DISK) {
+            return Some(Self::SystemDisk);
+        }
+        // The agent knows a root volume that it has created.
+        let creates_raid = steps().any(|step| name(step) == APPLY_RAID);
+        (has_argument(ROOT_VOLUME) && !creates_raid).then_some(Self::RootVolume)
+    }
+
+    fn find<'a>(self, node: &NodeRecord, inventory: &'a Value) -> Result<&'a Value, String> {
+        match self {
+            Self::SystemDisk => find_system_disk(node, inventory)
+                .map_err(|cause| format!("the data disks are untouched, because {cause}")),
+            Self::RootVolume => find_root_volume(node, inventory).map_err(|cause| {
+                let names = arrays(inventory).filter_map(|array| array["name"].as_str());
+                format!(
+                    "the disks are untouched, because {cause}; it has [{}]. Name the root volume with \
+                     `baton edit NAME --set 'properties/root_device:={{\"name\": \"/dev/md127\"}}'`, or give \
+                     up all data with `baton release NAME --erase`",
+                    Vec::from_iter(names).join(", ")
+                )
+            }),
+        }
+    }
 }
 
 /// Returns the device in the result of `write_image`, which has it only in a sentence
@@ -67,14 +100,16 @@ impl Inner {
             });
             SystemDisk::named(&inventory.ok()?, name)
         };
-        let former = || node.system_disk().filter(|_| is_fixed(node)).cloned();
+        let is_same_disk = matches!(Target::of(node), Some(Target::SystemDisk));
+        let former = || node.system_disk().filter(|_| is_same_disk).cloned();
         found.await.or_else(former).map(Box::new)
     }
 
-    /// Replaces the root device hints in `document` with the name that the system's disk has in
-    /// this boot. Each step needs them, because the agent remembers only the last document.
-    pub(super) async fn name_system_disk(
+    /// Replaces the root device hints in `document` with the name that `target` has in this
+    /// boot. Each step needs them, because the agent remembers only the last document.
+    pub(super) async fn name_disk(
         &self,
+        target: Target,
         node: &NodeRecord,
         agent: &Agent,
         commands: &[CommandReport],
@@ -86,9 +121,9 @@ impl Inner {
                 "the deploy agent has listed no disks, so baton cannot find that of the system";
             return Err(ProvisionError::permanent(text));
         }
-        let disk = find_system_disk(node, &inventory).map_err(|cause| {
-            ProvisionError::permanent(format!("the data disks are untouched, because {cause}"))
-        })?;
+        let disk = target
+            .find(node, &inventory)
+            .map_err(ProvisionError::permanent)?;
         let mut fields = document.node.to_map();
         if let Some(info) = fields.get_mut("instance_info") {
             info["root_device"] = json!({"name": disk["name"]});

@@ -269,7 +269,11 @@ impl FlowWork {
                 erasure::warning(view, &list, &found.inventory)
                     .or_else(|| erasure::count_before_deletion(view, &list, found))
             }
-            Flow::Deploy => erasure::remember(view, &found.inventory),
+            Flow::Deploy => {
+                let done = progress.index().unwrap_or_default();
+                list = steps::root_volume::without_raid_step(list, done, &found.inventory);
+                erasure::remember(view, &found.inventory)
+            }
             Flow::Service => None,
         };
         let to_do = list.get(progress.index().unwrap_or_default()..);

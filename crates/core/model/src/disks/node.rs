@@ -1,6 +1,7 @@
 //! What a node says and stores about the disks of its machine.
 
 use super::record::{DiskRecord, ErasureRecord, SystemDisk};
+use super::root_volume::is_array;
 use crate::hardware::DeployInterface;
 use crate::hardware::root_device::choice::{Hints, matches};
 use crate::json::Json;
@@ -103,6 +104,22 @@ impl NodeRecord {
             self.provision_state == Available || !self.has_instance() && !self.has_intact_system;
         if is_gone && self.system_disk().is_some() {
             self.edit_disks(|disks| disks.system = None);
+        }
+    }
+
+    /// Returns the size of the software RAID to which the last deployment has written its image.
+    pub(super) fn system_array_bytes(&self) -> Option<u64> {
+        match self.system_disk() {
+            Some(system) => is_array(&system.disk.name).then_some(system.disk.size),
+            None => self.disks.as_ref()?.system_array_bytes,
+        }
+    }
+
+    /// Keeps the size of the system's array when the record of the system ends. `apply` runs this
+    /// code.
+    pub(crate) fn follow_system_array(&mut self, old: &Self) {
+        if old.system_disk().is_some() && self.system_disk().is_none() {
+            self.edit_disks(|disks| disks.system_array_bytes = old.system_array_bytes());
         }
     }
 

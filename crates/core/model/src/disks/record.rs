@@ -84,6 +84,10 @@ pub struct DiskRecord {
     /// The keys of `instance_info` that describe the installed image, if an edit has changed them
     /// and no deployment has followed.
     pub installed_image: Option<Json>,
+    /// The size of the software RAID that had the last system. It outlasts `system`, because the
+    /// array outlasts an undeployment.
+    #[serde(with = "crate::level::Since::<9>")]
+    pub system_array_bytes: Option<u64>,
 }
 
 /// The disk that has the system of a machine.

@@ -7,14 +7,14 @@ use crate::json::Json;
 use crate::node::record::NodeRecord;
 use serde_json::{Value, json};
 
-fn volumes(config: &Json) -> Vec<Value> {
+pub(super) fn volumes(config: &Json) -> Vec<Value> {
     match config.to_map().remove("logical_disks") {
         Some(Value::Array(volumes)) => volumes,
         _ => Vec::new(),
     }
 }
 
-fn is_software(volume: &Value) -> bool {
+pub(super) fn is_software(volume: &Value) -> bool {
     volume["controller"] == "software"
 }
 
@@ -31,7 +31,7 @@ fn members(volumes: &[Value]) -> impl Iterator<Item = &Value> {
     lists.flatten().flatten()
 }
 
-fn may_name(member: &Value, entry: &Value) -> bool {
+pub(super) fn may_name(member: &Value, entry: &Value) -> bool {
     let hints = member.as_object();
     hints.is_none_or(|hints| matches(entry, hints) != Some(false))
 }

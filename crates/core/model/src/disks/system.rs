@@ -56,7 +56,7 @@ impl SystemDisk {
     /// Volumes of one controller can share a serial number, and another ramdisk can report one of
     /// the two identifiers in another form. A software RAID has neither.
     fn candidates<'a>(&self, disks: &[&'a Value]) -> Vec<&'a Value> {
-        let is_array = |one: &Self| one.disk.name.starts_with("/dev/md");
+        let is_array = |one: &Self| super::root_volume::is_array(&one.disk.name);
         let with = |is_same: &dyn Fn(&Self) -> bool| {
             let all = disks.iter().copied();
             Vec::from_iter(all.filter(|entry| is_same(&Self::of(entry))))

@@ -113,13 +113,19 @@ fn inventory(guest: &Guest) -> Value {
             "model": "Simulated Disk", "serial": serial,
         })
     };
+    let disks = ('a'..='z').zip(hardware.disks(number, system_gib));
+    // The kernel numbers the arrays of another system from 127 down. The EFI partition and mdadm's
+    // metadata take 680 MiB.
+    let has_mirror = guest.shared.bmc(number).map(|bmc| bmc.disk.has_root_mirror);
+    let mirror = (has_mirror == Some(true))
+        .then(|| json!({"name": "/dev/md127", "size": (system_gib << 30) - (680 << 20)}));
     json!({
         "interfaces": (1..).zip(guest.macs()).map(interface).collect::<Value>(),
         "cpu": {
             "count": 8, "architecture": "x86_64", "model_name": "Simulated Processor",
             "frequency": "3000.0000",
         },
-        "disks": ('a'..='z').zip(hardware.disks(number, system_gib)).map(disk).collect::<Value>(),
+        "disks": disks.map(disk).chain(mirror).collect::<Value>(),
         "memory": {"physical_mb": 16384},
         "boot": {"current_boot_mode": "uefi", "pxe_interface": booted_from},
         "bmc_address": bmc,

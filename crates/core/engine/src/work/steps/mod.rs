@@ -10,6 +10,7 @@ mod list;
 mod preview;
 mod raid_config;
 mod request;
+pub(super) mod root_volume;
 mod step;
 
 #[cfg(test)]

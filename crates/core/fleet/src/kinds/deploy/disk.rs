@@ -84,7 +84,7 @@ impl RootDisk {
                 ))
             }
             _ if may_miss_root_volume(node) => Some(Finding::doubt(
-                "the image may go to another disk than the root volume of its software RAID; `--raid` writes that volume if it is the only one or if the deployment cleans the disks, and `--keep-data` if it has the present system",
+                "the image may go to another disk than the root volume of its software RAID; `--raid` writes that volume",
             )),
             (_, Choice::Unknown)
                 if hints_of(node).is_some_and(|all| all.contains_key("wwn_with_extension")) =>
@@ -148,6 +148,16 @@ impl RootDisk {
             entry,
             is_new: false,
             problem,
+        }
+    }
+
+    /// Returns the disk of a machine whose software RAID stays.
+    pub(super) fn of_root_volume() -> Self {
+        Self {
+            text: "the root volume of its software RAID".to_owned(),
+            entry: Value::Null,
+            is_new: false,
+            problem: None,
         }
     }
 

@@ -13,9 +13,14 @@ pub(super) const MARKER: &str = "baton_keeps_data";
 
 pub(super) const EFFECT: &str = "the image overwrites the disk of the present system; no cleaning runs, so the other disks keep their data";
 
-/// Returns `deploy_steps` for the provision request. The priority is the step's usual one.
-pub(super) fn steps() -> Value {
-    json!([{"interface": "deploy", "step": "write_image", "priority": 80, "args": {SAME_DISK: true}}])
+/// Returns `deploy_steps` for the provision request.
+pub(super) fn steps() -> Vec<Value> {
+    vec![write_image_step(SAME_DISK)]
+}
+
+/// Returns the step `write_image` with its usual priority, and the argument that names its disk.
+pub(super) fn write_image_step(disk: &str) -> Value {
+    json!({"interface": "deploy", "step": "write_image", "priority": 80, "args": {disk: true}})
 }
 
 /// The steps of the interface `deploy` that every deployment has.

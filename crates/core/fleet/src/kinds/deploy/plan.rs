@@ -22,6 +22,8 @@ pub(super) struct Plan {
     pub(super) findings: Vec<Finding>,
     /// The volumes that `--raid` creates, whether or not it is given.
     pub(super) volumes: Option<Vec<Value>>,
+    /// The disk that `--raid` would write, if that option decides on the disk.
+    pub(super) disk_with_raid: Option<String>,
     arrays: Arrays,
     keeps_data: bool,
 }
@@ -55,10 +57,16 @@ impl Plan {
 
         let volumes = raid::wanted(node, arrays).filter(|_| !wanted.keeps_data);
         let created = volumes.as_ref().filter(|_| wanted.raid);
-        let disk = match created {
+        let keeps_root_volume = !wanted.keeps_data && raid::keeps_root_volume(node, arrays);
+        let raid_disk = match &volumes {
+            Some(volumes) => Some(RootDisk::of_volumes(node, volumes)),
+            None => keeps_root_volume.then(RootDisk::of_root_volume),
+        };
+        let disk_with_raid = raid_disk.as_ref().map(|disk| disk.text.clone());
+        let disk = match raid_disk {
             _ if wanted.keeps_data => RootDisk::of_system(node, &inventory),
-            Some(volumes) => RootDisk::of_volumes(node, volumes),
-            None => RootDisk::of(node, &inventory),
+            Some(disk) if wanted.raid => disk,
+            _ => RootDisk::of(node, &inventory),
         };
         needed(fit::check(&wanted.facts, node, &inventory), &mut findings);
         findings.extend(disk.finding(wanted.facts.bytes));
@@ -88,14 +96,17 @@ impl Plan {
         if wanted.keeps_data {
             steps = Some(keep_data::steps());
             findings.extend(keep_data::findings(state, node));
+        } else if wanted.raid && keeps_root_volume {
+            steps = Some(raid::root_volume_steps(node));
         }
-        arguments.extend(steps.map(|steps| ("deploy_steps".into(), steps)));
+        arguments.extend(steps.map(|steps| ("deploy_steps".into(), steps.into())));
         Self {
             disk,
             network,
             arguments,
             findings,
             volumes,
+            disk_with_raid,
             arrays,
             keeps_data: wanted.keeps_data,
         }
@@ -106,10 +117,13 @@ impl Plan {
         self.findings.iter().find(|one| one.is_certain)
     }
 
-    /// Returns the findings that a preview shows. If `--raid` could replace the disks, it has none
-    /// about them.
+    /// Returns the findings that a preview shows. If `--raid` decides on the disk, it has none
+    /// about that disk.
     pub(super) fn findings_without_request(&self) -> Vec<Finding> {
-        let of_disk = self.disk.finding(None).filter(|_| self.volumes.is_some());
+        let of_disk = self
+            .disk
+            .finding(None)
+            .filter(|_| self.disk_with_raid.is_some());
         let all = self
             .findings
             .iter()

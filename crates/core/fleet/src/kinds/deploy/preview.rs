@@ -1,6 +1,5 @@
 //! Shows the plans of a deployment, and groups their findings by cause.
 
-use super::disk::RootDisk;
 use super::finding::Finding;
 use super::plan::Plan;
 use super::raid::Arrays;
@@ -56,9 +55,7 @@ pub fn preview(
             machines.push(DeployPlan {
                 node: node.label(),
                 disk: plan.disk.text,
-                disk_with_raid: plan
-                    .volumes
-                    .map(|all| RootDisk::of_volumes(node, &all).text),
+                disk_with_raid: plan.disk_with_raid,
                 port,
                 address,
             });

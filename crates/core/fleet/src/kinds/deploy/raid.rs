@@ -1,7 +1,8 @@
 //! Creates the RAID volumes of `target_raid_config` in a deployment, before the image is written.
 
 use super::hints::hints_name_array;
-use baton_model::disks::{Effect, Fate};
+use super::keep_data::write_image_step;
+use baton_model::disks::{Effect, Fate, ROOT_VOLUME};
 use baton_model::hardware::{Provided, RaidInterface};
 use baton_model::json::Json;
 use baton_model::machine::{BootMode, Controller};
@@ -55,11 +56,8 @@ pub(super) fn has_software_root(volumes: &[Value]) -> bool {
     all.any(|one| one["controller"] == "software" && one["is_root_volume"] == true)
 }
 
-/// Returns the volumes that `--raid` creates: those that the operator wants, unless the machine has
-/// volumes of these levels. The agent knows the root volume of a software RAID only in the boot
-/// that has created it. So unless a hint names it, such a RAID is created again, if that destroys
-/// no further data.
-pub(super) fn wanted(node: &NodeRecord, arrays: Arrays) -> Option<Vec<Value>> {
+/// Returns the volumes of `target_raid_config`, if the machine lacks volumes of their levels.
+fn missing(node: &NodeRecord) -> Option<Vec<Value>> {
     let (wanted, made) = (
         volumes(&node.target_raid_config),
         volumes(&node.raid_config),
@@ -67,17 +65,44 @@ pub(super) fn wanted(node: &NodeRecord, arrays: Arrays) -> Option<Vec<Value>> {
     let count = |all: &[Value], level| all.iter().filter(|one| one["raid_level"] == level).count();
     let mut levels = wanted.iter().map(|one| one["raid_level"].clone());
     let is_due = levels.any(|level| count(&made, level.clone()) < count(&wanted, level));
-    let is_renewed = has_software_root(&wanted)
+    is_due.then_some(wanted)
+}
+
+/// Returns the volumes of a software RAID with a root volume that the agent can create again.
+fn renewable(node: &NodeRecord) -> Option<Vec<Value>> {
+    let wanted = volumes(&node.target_raid_config);
+    let is_renewable = has_software_root(&wanted)
         && wanted.iter().all(|one| one["controller"] == "software")
-        && (arrays == Arrays::Erased || wanted.len().max(made.len()) == 1)
         && !hints_name_array(node)
         && !node.skips_disks()
         && steps(node, &wanted).is_ok();
-    (is_due || is_renewed).then_some(wanted)
+    is_renewable.then_some(wanted)
+}
+
+/// Returns the volumes that `--raid` creates: those that the machine lacks. A software RAID without
+/// data is created again too, so that it fits today's target and disks.
+pub(super) fn wanted(node: &NodeRecord, arrays: Arrays) -> Option<Vec<Value>> {
+    missing(node).or_else(|| renewable(node).filter(|_| arrays == Arrays::Erased))
+}
+
+/// Whether `--raid` keeps the machine's software RAID, and baton has to find its root volume.
+pub(super) fn keeps_root_volume(node: &NodeRecord, arrays: Arrays) -> bool {
+    wanted(node, arrays).is_none()
+        && has_software_root(&volumes(&node.raid_config))
+        && !hints_name_array(node)
+}
+
+/// Returns `deploy_steps` that write the image to the existing root volume. The conductor runs
+/// their RAID step only if the agent finds no array, as after the replacement of all members.
+pub(super) fn root_volume_steps(node: &NodeRecord) -> Vec<Value> {
+    let renewal = renewable(node).and_then(|wanted| steps(node, &wanted).ok());
+    let mut all = renewal.unwrap_or_default();
+    all.push(write_image_step(ROOT_VOLUME));
+    all
 }
 
 /// Returns `deploy_steps` for the provision request, which create the `wanted` volumes.
-pub(super) fn steps(node: &NodeRecord, wanted: &[Value]) -> Result<Value, String> {
+pub(super) fn steps(node: &NodeRecord, wanted: &[Value]) -> Result<Vec<Value>, String> {
     if node.interfaces.raid == RaidInterface::NoRaid {
         return Err("it has a target_raid_config, but the RAID interface `no-raid`".to_owned());
     }
@@ -91,9 +116,9 @@ pub(super) fn steps(node: &NodeRecord, wanted: &[Value]) -> Result<Value, String
     if node.interfaces.raid == RaidInterface::Redfish {
         args["create_nonroot_volumes"] = true.into();
     }
-    Ok(
-        json!([{"interface": "raid", "step": "apply_configuration", "priority": PRIORITY, "args": args}]),
-    )
+    Ok(vec![
+        json!({"interface": "raid", "step": "apply_configuration", "priority": PRIORITY, "args": args}),
+    ])
 }
 
 /// Whether `--raid` would create a volume on a controller that the node names.
@@ -105,7 +130,7 @@ pub fn names_controller(node: &NodeRecord) -> bool {
             .is_some_and(|id| id != "software")
     };
     node.interfaces.raid == RaidInterface::Redfish
-        && wanted(node, Arrays::Kept).is_some_and(|all| all.iter().any(is_named))
+        && missing(node).is_some_and(|all| all.iter().any(is_named))
 }
 
 /// Returns the warning about a controller or a disk of `target_raid_config` that the BMC does not
@@ -113,7 +138,7 @@ pub fn names_controller(node: &NodeRecord) -> bool {
 #[must_use]
 pub fn missing_part(node: &NodeRecord, controllers: &[Controller]) -> Option<String> {
     let ids = Vec::from_iter(controllers.iter().map(|one| &*one.id)).join(", ");
-    let problem = wanted(node, Arrays::Kept)?.iter().find_map(|volume| {
+    let problem = missing(node)?.iter().find_map(|volume| {
         let id = volume["controller"]
             .as_str()
             .filter(|id| *id != "software")?;

@@ -296,6 +296,12 @@ impl Agent {
             }
             None => Value::Null,
         };
+        if step["interface"] == "raid" {
+            let mut volumes = result["logical_disks"].as_array().into_iter().flatten();
+            let has_root_mirror =
+                volumes.any(|one| one["controller"] == "software" && one["is_root_volume"] == true);
+            guest.change_disk(|disk| disk.has_root_mirror = has_root_mirror);
+        }
         if step_name().starts_with("erase_devices") {
             guest.change_disk(Disk::erase);
         }
@@ -325,7 +331,7 @@ async fn write(
     Ok(device)
 }
 
-/// The simulated machine does not list its RAID volumes, and takes the first disk in their place.
+/// The simulated machine lists no RAID volume but a root mirror, and takes the first disk for them.
 fn root_disk(node: &Value, guest: &Guest) -> Result<String, Failure> {
     let fields = |key: &str| node[key].as_object().cloned().unwrap_or_default();
     let hints = hints_in(&fields("instance_info"), &fields("properties"));

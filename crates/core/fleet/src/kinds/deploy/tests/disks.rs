@@ -2,6 +2,7 @@
 
 use super::*;
 use baton_model::disks::{DiskRecord, SystemDisk, find_system_disk};
+use baton_model::disks::{ROOT_VOLUME, find_root_volume};
 use baton_model::hardware::RaidInterface;
 use baton_model::hardware::root_device::check_hints;
 use baton_model::node::provision::ProvisionState;
@@ -265,7 +266,7 @@ fn an_image_that_does_not_fit_the_inspected_disk_gets_a_warning() {
 
 /// Creating it again would delete the arrays that a user has made.
 #[test]
-fn a_software_raid_that_a_hint_names_is_not_created_again() {
+fn a_software_raid_is_created_again_only_after_a_cleaning_and_without_a_hint() {
     let root = json!({"raid_level": "1", "size_gb": 500, "controller": "software", "is_root_volume": true});
     let (mut node, config) = (node(), to_json(&json!({"logical_disks": [root]})));
     node.interfaces.raid = RaidInterface::Agent;
@@ -274,11 +275,15 @@ fn a_software_raid_that_a_hint_names_is_not_created_again() {
         raid: true,
         ..Deployment::default()
     };
-    for (hints, is_created) in [(json!({}), true), (json!({"name": "/dev/md0"}), false)] {
-        node.properties = to_json(&json!({"root_device": hints}));
-        let plan = Plan::new(&ClusterState::default(), &node, &wanted, Arrays::Kept);
-        assert_eq!(plan.arguments.contains_key("deploy_steps"), is_created);
-    }
+    let steps = |node: &NodeRecord, arrays| {
+        let plan = Plan::new(&ClusterState::default(), node, &wanted, arrays);
+        plan.arguments.get("deploy_steps").map(Value::to_string)
+    };
+    assert!(steps(&node, Arrays::Kept).unwrap().contains(ROOT_VOLUME));
+    assert!(!steps(&node, Arrays::Erased).unwrap().contains(ROOT_VOLUME));
+    node.properties = to_json(&json!({"root_device": {"name": "/dev/md0"}}));
+    assert_eq!(steps(&node, Arrays::Kept), None);
+    assert_eq!(steps(&node, Arrays::Erased), None);
 }
 
 #[test]
@@ -307,11 +312,18 @@ fn each_of_two_deployments_writes_the_root_volume_or_warns() {
                 ..Deployment::default()
             };
             let plan = Plan::new(&ClusterState::default(), &node, &wanted, arrays);
-            let creates_raid = plan.arguments.contains_key("deploy_steps");
-            let destroys_data = !is_first && has_data_volume && !is_cleaned;
-            assert_eq!(creates_raid, raid && !destroys_data, "{config} {arrays:?}");
+            let steps = plan.arguments.get("deploy_steps").map(Value::to_string);
+            let keeps_root = steps.as_ref().is_some_and(|all| all.contains(ROOT_VOLUME));
+            let creates_raid = steps.is_some() && !keeps_root;
+            assert_eq!(steps.is_some(), raid, "{config} {arrays:?}");
+            assert_eq!(keeps_root, raid && !is_first && !is_cleaned);
+            // The conductor names the array that it has found.
+            let hints = keeps_root.then(|| {
+                let inventory = json!({"disks": disks});
+                json!({"name": find_root_volume(&node, &inventory).unwrap()["name"]})
+            });
             inputs.push(json!({"disks": disks, "creates_raid": creates_raid, "node": {
-                "uuid": NODE, "instance_info": {}, "properties": {}, "target_raid_config": config,
+                "uuid": NODE, "instance_info": {"root_device": hints}, "properties": {}, "target_raid_config": config,
             }}));
             warns.push(plan.disk.finding(None).is_some());
             node.raid_config = to_json(&config);

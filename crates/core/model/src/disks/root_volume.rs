@@ -1,0 +1,150 @@
+//! Finds the root volume of an existing software RAID. The agent knows that volume only in the boot
+//! that has created it, and its inventory shows no more of an array than a name and a size.
+
+use super::count::{entries, own};
+use super::software_raid::{is_software, may_name, volumes};
+use crate::node::record::NodeRecord;
+use serde_json::Value;
+use std::ops::RangeInclusive;
+
+/// The argument of `deploy.write_image` that keeps the machine's software RAID, and sends the image
+/// to its root volume.
+pub const ROOT_VOLUME: &str = "baton_root_volume";
+
+/// The deploy step that replaces a machine's RAID volumes.
+pub const APPLY_RAID: &str = "raid.apply_configuration";
+
+/// What the agent leaves free on each member for the EFI partition (`raid_utils.py`).
+const EFI_BYTES: u64 = 550 << 20;
+
+/// How much smaller than requested a mirror can be: by the EFI partition, mdadm's metadata of up to
+/// 264 MiB, and the alignment of the partitions.
+const OVERHEAD_BYTES_MAX: u64 = 1536 << 20;
+
+/// Why no array is known to be the root volume.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NoRootVolume {
+    /// No array has its size.
+    #[error("none of its arrays has the size of the root volume")]
+    Missing,
+    /// Several arrays have its size.
+    #[error("several of its arrays have the size of the root volume")]
+    Several,
+}
+
+pub(super) fn is_array(name: &str) -> bool {
+    name.starts_with("/dev/md")
+}
+
+/// Returns the arrays of an agent's inventory, without their partitions such as `/dev/md0p1`.
+pub fn arrays(inventory: &Value) -> impl Iterator<Item = &Value> {
+    entries(inventory).filter(|entry| {
+        let name = entry["name"].as_str().unwrap_or_default();
+        is_array(name) && !name.contains('p')
+    })
+}
+
+/// Returns the sizes that the root volume of `raid_config` can have on the disks of `inventory`.
+fn root_sizes(node: &NodeRecord, inventory: &Value) -> Vec<RangeInclusive<u64>> {
+    let mut all = volumes(&node.raid_config);
+    all.retain(is_software);
+    let is_root_mirror = |one: &&Value| one["is_root_volume"] == true && one["raid_level"] == "1";
+    let Some(root) = all.iter().find(is_root_mirror) else {
+        // The size of another level depends on the number of its members.
+        return Vec::from_iter(node.system_array_bytes().map(|bytes| bytes..=bytes));
+    };
+    let fixed_bytes = |volume: &Value| volume["size_gb"].as_u64()?.checked_mul(1 << 30);
+    let up_to = |bytes: u64| bytes.saturating_sub(OVERHEAD_BYTES_MAX)..=bytes;
+    if let Some(bytes) = fixed_bytes(root) {
+        return vec![up_to(bytes)];
+    }
+    // The size `MAX` is what the other volumes leave of a member. They include the EFI partition.
+    let others = all.iter().filter_map(fixed_bytes);
+    let taken = others.fold(0, u64::saturating_add).max(EFI_BYTES);
+    let is_member = |disk: &&Value| {
+        let named = root["physical_disks"].as_array();
+        named.is_none_or(|named| named.iter().any(|member| may_name(member, disk)))
+    };
+    let members = own(inventory).filter(is_member);
+    let rests = members.filter_map(|disk| disk["size"].as_u64()?.checked_sub(taken));
+    rests.map(up_to).collect()
+}
+
+/// Returns the entry of an agent's inventory that is the root volume: the array with the size that
+/// `raid_config` gives it. Of several, that is the one which the last deployment has written.
+///
+/// # Errors
+/// Any choice could overwrite data.
+pub fn find_root_volume<'a>(
+    node: &NodeRecord,
+    inventory: &'a Value,
+) -> Result<&'a Value, NoRootVolume> {
+    let with_size = |fits: &dyn Fn(u64) -> bool| {
+        let has_size = |array: &&Value| array["size"].as_u64().is_some_and(fits);
+        Vec::from_iter(arrays(inventory).filter(has_size))
+    };
+    let sizes = root_sizes(node, inventory);
+    let mut found = with_size(&|size| sizes.iter().any(|range| range.contains(&size)));
+    // The last deployment can have missed the root volume, so its array counts only among these.
+    let written = node.system_array_bytes();
+    if found.iter().any(|array| array["size"].as_u64() == written) {
+        found.retain(|array| array["size"].as_u64() == written);
+    }
+    match found[..] {
+        [only] => Ok(only),
+        [] => Err(NoRootVolume::Missing),
+        _ => Err(NoRootVolume::Several),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::json::Json;
+    use NoRootVolume::{Missing, Several};
+    use serde_json::json;
+
+    #[test]
+    fn only_an_array_with_the_size_of_the_root_volume_is_chosen() {
+        let volume = |size: Value, is_root: bool| json!({"controller": "software", "raid_level": "1", "size_gb": size, "is_root_volume": is_root});
+        let all = || vec![volume("MAX".into(), true)];
+        let mut on_a = all();
+        on_a[0]["physical_disks"] = json!([{"serial": "sda"}, {"serial": "gone"}]);
+        let fixed = vec![volume(100.into(), true), volume("MAX".into(), false)];
+        let rest = vec![volume(100.into(), false), volume("MAX".into(), true)];
+        // Sizes are in MiB. The root mirror of disks with 480,000 has 479,319.
+        for (volumes, written, found, expected) in [
+            (&all(), None, "md126:7999871 md127:479319", Ok("md127")),
+            (&all(), None, "md0:479319 md0p1:479000", Ok("md0")),
+            // A data array on whole disks of the same size.
+            (&all(), None, "md126:479871 md127:479319", Ok("md127")),
+            (&all(), None, "md126:479000 md127:479319", Err(Several)),
+            (&all(), Some(479_319), "md1:479000 md2:479319", Ok("md2")),
+            (&all(), Some(479_319), "md1:479319 md2:479319", Err(Several)),
+            // The root mirror is gone.
+            (&all(), None, "md127:7999871", Err(Missing)),
+            (&on_a, Some(479_319), "md127:7999319", Err(Missing)),
+            (&on_a, None, "md126:7999319 md127:479319", Ok("md127")),
+            (&fixed, None, "md0:377470 md1:101784", Ok("md1")),
+            (&rest, None, "md0:377470 md1:101784", Ok("md0")),
+            // A deployment without `--raid` has written the smallest device.
+            (&rest, Some(101_784), "md0:377470 md1:101784", Ok("md0")),
+        ] {
+            let config = json!({"logical_disks": volumes});
+            let mut node = NodeRecord {
+                raid_config: Json::from_map(config.as_object().unwrap()),
+                ..NodeRecord::default()
+            };
+            node.edit_disks(|disks| disks.system_array_bytes = written.map(|mib: u64| mib << 20));
+            let disks = format!("sda:480000 sdb:480000 sdc:8000000 sdd:120000 {found}");
+            let disks = disks.split(' ').map(|disk| {
+                let (name, mib) = disk.split_once(':').unwrap();
+                json!({"name": format!("/dev/{name}"), "serial": name, "size": mib.parse::<u64>().unwrap() << 20})
+            });
+            let inventory = json!({"disks": Vec::from_iter(disks)});
+            let chosen = find_root_volume(&node, &inventory);
+            let chosen = chosen.map(|array| array["serial"].as_str().unwrap());
+            assert_eq!(chosen, expected, "{config} {found}");
+        }
+    }
+}
