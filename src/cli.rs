@@ -2,7 +2,7 @@
 //! its causes.
 
 use crate::prepare::{self, Misconfigured};
-use crate::{clocks, cluster, compat, help, observe, run, simulators};
+use crate::{clocks, cluster, help, observe, run, simulators};
 use anyhow::Context as _;
 use baton_api::{ListenError, Policy, PolicyCase, PolicyError, check_audit_log};
 use baton_bmc_sim::command::BmcSimArgs;
@@ -207,10 +207,6 @@ pub(crate) fn main() -> ExitCode {
     CompleteEnv::with_factory(Cli::command).complete();
     let cli = Cli::try_parse()
         .unwrap_or_else(|error| help::with_suggestions(error, &Cli::command()).exit());
-    let line = std::env::args_os().filter_map(|word| word.into_string().ok());
-    for warning in compat::warnings(line, &Cli::command()) {
-        output::warn(&warning);
-    }
     let is_conductor = matches!(cli.command, Command::Run { .. });
     let print_error = match is_conductor {
         true => crate::logging::print_last_error,

@@ -1,7 +1,6 @@
 //! The log of a process. It goes to standard error. Its level can be changed by reloading the
 //! configuration with SIGHUP.
 
-use crate::compat;
 use crate::log_queue::LogQueue;
 use anyhow::Context as _;
 use baton_config::Config;
@@ -85,22 +84,8 @@ pub(crate) fn parse(filter: &str) -> anyhow::Result<Targets> {
     } else {
         ",openraft=error,openraft::raft=off"
     };
-    let targets = compat::log_filter(filter);
     // `russh` is always off, because this SSH library logs packets that contain passwords and keys.
-    format!("{targets}{quiet},russh=off")
+    format!("{filter}{quiet},russh=off")
         .parse()
         .with_context(|| format!("`log.level` is not a log filter: `{filter}`"))
-}
-
-#[cfg(test)]
-mod tests {
-    use tracing::Level;
-
-    #[test]
-    fn the_previous_names_of_crates_still_select_their_messages() {
-        let filter = super::parse("warn,baton_compute=debug,baton_deploy::serve=debug").unwrap();
-        assert!(filter.would_enable("baton_openstack::neutron", &Level::DEBUG));
-        assert!(filter.would_enable("baton_provision::serve", &Level::DEBUG));
-        assert!(!filter.would_enable("baton_provision::image", &Level::DEBUG));
-    }
 }

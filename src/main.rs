@@ -8,7 +8,6 @@ mod allocator;
 mod cli;
 mod clocks;
 mod cluster;
-mod compat;
 #[cfg(test)]
 mod contract;
 mod crashes;

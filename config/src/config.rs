@@ -20,8 +20,6 @@ macro_rules! sections {
         pub struct Config {
             $($(#[$doc])* pub $field: $Section,)+
             pub(crate) origins: Origins,
-            /// A warning for each option that was set under its old name.
-            pub(crate) former_names: Vec<String>,
         }
 
         impl Config {
@@ -196,9 +194,7 @@ impl Config {
                     spec.name()
                 )
             });
-        let former = self.former_names.iter().cloned();
-        former
-            .chain(planned)
+        planned
             .chain(unencrypted)
             .chain(unable)
             .chain(is_open)

@@ -19,7 +19,6 @@
 )]
 
 mod boot_files;
-mod compat;
 mod config;
 mod contradictions;
 pub mod document;
@@ -45,7 +44,6 @@ pub mod user;
 mod views;
 
 pub use boot_files::BootFiles;
-pub use compat::renamed;
 pub use config::Config;
 pub use from_ironic::{FromIronic, from_ironic};
 pub use live::{Change, LiveChange, NotLive, Unapplied, diff_live};

@@ -1,6 +1,5 @@
 //! How a [`Config`] is read: defaults first, then the file, then the environment.
 
-use crate::compat::Renamed;
 use crate::config::Config;
 use crate::contradictions;
 use crate::ironic;
@@ -20,7 +19,6 @@ const WRONG_LINES_MAX: usize = 20;
 #[derive(Default)]
 struct Loading {
     config: Config,
-    renamed: Renamed,
     accepts_contradictions: bool,
     problems: Vec<Problem>,
     invalid: BTreeSet<(&'static str, &'static str)>,
@@ -130,14 +128,8 @@ impl Loading {
     fn take_all(mut self, file: &str, text: &str, env: &Environment) -> Self {
         let (in_file, problems) = file::parse(file, text);
         self.problems = problems;
-        for mut source in [in_file, env.given().collect()] {
-            // Apply the options that are set under an old name first. If an option is set under
-            // both its old and its current name, the value under the current name is then applied
-            // last and wins.
-            source.sort_by_key(|given| self.current_name(given).is_none());
-            for given in source {
-                self.take(given);
-            }
+        for given in in_file.into_iter().chain(env.given()) {
+            self.take(given);
         }
         if self.config.default.site_defaults {
             for given in file::parse("site_defaults", SITE_DEFAULTS).0 {
@@ -154,19 +146,7 @@ impl Loading {
         self
     }
 
-    /// Returns the current section and key of an option that is set under an old name.
-    fn current_name(&self, given: &OptionAssignment) -> Option<(&'static str, &'static str)> {
-        self.renamed.current_name(&given.section, &given.key)
-    }
-
-    fn take(&mut self, mut given: OptionAssignment) {
-        if let Some((section, key)) = self.current_name(&given) {
-            let old_name = dotted(&given.section, &given.key);
-            let warning = format!("`{old_name}` is now called `{section}.{key}`");
-            self.config.former_names.push(warning);
-            given.section = section.to_owned();
-            given.key = key.to_owned();
-        }
+    fn take(&mut self, given: OptionAssignment) {
         let OptionAssignment {
             section: section_name,
             key,
@@ -310,28 +290,5 @@ mod tests {
                 );
             }
         }
-    }
-
-    #[test]
-    fn a_former_name_works_with_a_warning_and_the_present_one_counts() {
-        let read = |text: &str, env: &[(&str, &str)]| {
-            let loading = Loading {
-                renamed: Renamed(&[("old.listen_port", "api.port")]),
-                ..Loading::default()
-            };
-            let pairs = env
-                .iter()
-                .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-            let config = loading.read("", text, &Environment::from_pairs(pairs));
-            let config = config.expect("valid");
-            let warning = "`old.listen_port` is now called `api.port`".to_owned();
-            (config.api.port, config.warnings().contains(&warning))
-        };
-        let old = "[old]\nlisten_port = 1\n";
-        assert_eq!(read(old, &[]), (1, true));
-        assert_eq!(read(&format!("[api]\nport = 2\n{old}"), &[]), (2, true));
-        assert_eq!(read("[api]\nport = 2\n", &[]), (2, false));
-        let variable = [("BATON__OLD__LISTEN_PORT", "3")];
-        assert_eq!(read("[api]\nport = 2\n", &variable), (3, true));
     }
 }

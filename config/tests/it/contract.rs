@@ -1,11 +1,10 @@
-//! The compatibility contract for configuration files: options and values that were accepted must
-//! stay accepted.
+//! The contract for configuration files: the options and values that the last release accepts.
 
 #[path = "../../../tests/contract/kept.rs"]
 mod kept;
 
 use crate::parse;
-use baton_config::{Config, Problem, Spec, renamed};
+use baton_config::{Config, Problem, Spec};
 use std::collections::BTreeSet;
 
 /// Whether an assignment such as `api.port = 8080` is accepted in a file. An assignment also counts
@@ -26,7 +25,8 @@ fn is_accepted(line: &str) -> bool {
 /// Returns the lines that the contract file `options.txt` must have for an option. The first line
 /// gives the option's value type. Each further line assigns one value to the option: there is a
 /// line for each value of an enumeration, and for each end of a numeric range.
-fn lines(name: &str, spec: &Spec) -> Vec<String> {
+fn lines(spec: &Spec) -> Vec<String> {
+    let name = spec.name();
     let kind = spec
         .kind
         .split(['`', '('])
@@ -53,15 +53,7 @@ fn lines(name: &str, spec: &Spec) -> Vec<String> {
 #[test]
 fn options_and_their_values_stay() {
     let config = Config::default();
-    let former = renamed().filter_map(|(former, present)| {
-        let spec = config.specs().find(|spec| spec.name() == present)?;
-        Some((former.to_owned(), spec))
-    });
-    let all = config.specs().map(|spec| (spec.name(), spec));
-    let today: BTreeSet<String> = all
-        .chain(former)
-        .flat_map(|(name, spec)| lines(&name, spec))
-        .collect();
+    let today: BTreeSet<String> = config.specs().flat_map(lines).collect();
     kept::keep("options.txt", &today, |line| {
         today.contains(line) || is_accepted(line)
     });

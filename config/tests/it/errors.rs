@@ -87,6 +87,15 @@ fn a_key_in_the_wrong_section_or_in_none_gets_a_hint() {
     );
 }
 
+/// `[redfish]` has an option of this name, which does not protect the API.
+#[test]
+fn ironics_former_name_for_the_tls_version_of_the_api_leads_to_the_right_option() {
+    let found = problems("[api]\ntls_minimum_version = '1.3'\n");
+    let hint = "use `server_tls_minimum_version` in `[api]`";
+    assert!(found[0].contains(hint), "{found:?}");
+    crate::parse("[api]\nserver_tls_minimum_version = '1.3'\n").unwrap();
+}
+
 #[test]
 fn every_section_names_the_right_one_for_a_misplaced_option() {
     let mut sections = Vec::from_iter(Config::default().specs().map(|spec| spec.section));

@@ -272,7 +272,7 @@ fn an_api_with_tls_1_3_only_logs_who_reads() {
         path("audit.log"),
     );
     let api = format!(
-        "[api]\ncert_file = {chain:?}\nkey_file = {key:?}\ntls_minimum_version = \"1.3\"\n"
+        "[api]\ncert_file = {chain:?}\nkey_file = {key:?}\nserver_tls_minimum_version = \"1.3\"\n"
     );
     let users = format!(
         "[DEFAULT]\nauth_strategy = \"http_basic\"\nhttp_basic_auth_user_file = {:?}\n",

@@ -11,7 +11,6 @@
 )]
 
 mod api;
-mod compat;
 mod conductors;
 mod demo;
 mod enroll;
@@ -159,9 +158,6 @@ impl DevArgs {
             );
             if self.demo {
                 config = conductors::for_demo(&config);
-            }
-            if self.program.is_some() {
-                config = compat::for_any_version(&config);
             }
             let conductor = Conductor::start(&program, number, &data.path, &config)?;
             print(&conductor.describe());
