@@ -348,12 +348,6 @@ fn what_is_not_imported_is_reported() {
         _ => error(404).filter(|_| line.contains("runbooks") || line.contains("include_children")),
     });
     both.import(&[], 0);
-    // A released conductor, which has no dry run.
-    both.hook(|_, line, _| {
-        let refusal = json!({"error_message": {"faultstring": "Unexpected arguments: dry_run"}});
-        response(400, &refusal).filter(|_| line.contains("dry_run"))
-    });
-    assert!(both.import(&[], 0).contains("cannot validate"));
 
     // A newer Ironic, with fields that baton lacks.
     both.hook(move |port, line, _| {

@@ -118,10 +118,6 @@ impl<'a> Output<'a> {
         Self { print, json: None }
     }
 
-    pub(super) const fn is_json(self) -> bool {
-        self.json.is_some()
-    }
-
     /// Prints the result, if JSON is wanted.
     pub(super) fn result(self, result: &impl Serialize) {
         if let Some(print) = self.json {

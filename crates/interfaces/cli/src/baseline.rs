@@ -5,13 +5,12 @@
 //! wanted BIOS settings and firmware versions.
 
 use super::nodes::Node;
-use super::power::{pace_of, preview_of, question};
+use super::power::{pace_of, question_of};
 use super::status::{cells, columns, display_text};
 use super::{AdminClient, ClientError, parse, render, with_query};
 use crate::args::selector;
 use baton_admin_types as wire;
 use baton_admin_types::Impact;
-use baton_model::level::Feature;
 use futures_util::{StreamExt as _, stream};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,14 +58,14 @@ pub struct BaselineArgs {
     yes: bool,
     /// Maximum number of machines that are changed at the same time.
     #[arg(long, value_name = "N", default_value_t = 5)]
-    pub(super) at_once: usize,
+    at_once: usize,
     /// Maximum number of machines in one rack that are changed at the same time. Default: 5.
     #[arg(long, value_name = "N")]
-    pub(super) per_rack: Option<usize>,
+    per_rack: Option<usize>,
     /// Number of failed machines to tolerate. After one more failure, baton skips the remaining
     /// machines.
     #[arg(long, value_name = "N", default_value_t = 0)]
-    pub(super) failures: usize,
+    failures: usize,
 }
 
 impl BaselineArgs {
@@ -81,6 +80,19 @@ impl BaselineArgs {
             "active" if !self.active => Some("active and not named (see --active)"),
             _ => None,
         }
+    }
+}
+
+/// Describes these nodes in the format of a conductor's preview.
+fn preview_of(nodes: &[Node]) -> wire::BulkPreview {
+    let count = |is: fn(&Node) -> bool| nodes.iter().filter(|node| is(node)).count();
+    wire::BulkPreview {
+        names: nodes.iter().map(|node| node.name.as_str().into()).collect(),
+        matching: nodes.len(),
+        active: count(|node| node.state == "active"),
+        protected: count(|node| node.is_protected),
+        in_maintenance: count(|node| node.is_in_maintenance),
+        ..Default::default()
     }
 }
 
@@ -136,7 +148,7 @@ impl AdminClient {
     }
 
     /// Returns one baseline, with the names of all its nodes.
-    pub(super) async fn compare_one(
+    async fn compare_one(
         &self,
         runbook: &str,
         select: &str,
@@ -145,7 +157,7 @@ impl AdminClient {
     }
 
     /// Retries a failure of the BMC or of the cluster until `deadline`.
-    pub(super) async fn read_firmware(
+    async fn read_firmware(
         &self,
         node: &Node,
         deadline: Option<Instant>,
@@ -314,26 +326,11 @@ impl AdminClient {
             print("nothing was changed");
             return Ok(());
         }
-        let members: wire::Members = self.fetch("/admin/v1/members").await?;
-        let mut legacy_steps = None;
-        if !members
-            .feature_level
-            .is_some_and(|level| Feature::Rollouts.is_in(level))
-        {
-            print(
-                "until all conductors are upgraded, this command changes the machines itself, regardless of their models: keep it running",
-            );
-            legacy_steps = Some(self.steps_of(&runbook).await?);
-        }
-        let pace = pace_of(&preview_of(&nodes), args.at_once, args.failures);
-        if !args.yes
-            && !self.confirm(&(pace + &question(&format!("run {runbook} and restart"), &nodes)))
-        {
+        let preview = preview_of(&nodes);
+        let question = pace_of(&preview, args.at_once, args.failures)
+            + &question_of(&format!("run {runbook} and restart"), &preview);
+        if !args.yes && !self.confirm(&question) {
             return Err(ClientError::new("nothing was changed"));
-        }
-        if let Some(steps) = legacy_steps {
-            let confirmed = (runbook.as_str(), &steps);
-            return self.apply_by_node(args, &nodes, confirmed, print).await;
         }
         let nodes = nodes.into_iter().map(|node| {
             let seen = wire::ConfirmedNode {

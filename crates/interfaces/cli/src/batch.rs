@@ -66,7 +66,7 @@ impl AdminClient {
     }
 
     /// Has the conductor check the first request for each machine, and puts the refusals into the
-    /// preview, with the effects of an edit. A conductor before 0.5.0 cannot do that.
+    /// preview, with the effects of an edit.
     pub(super) async fn check_bulk(
         &self,
         path: &str,

@@ -637,7 +637,6 @@ impl FleetCommand {
                             .login
                             .connect(&ironic.address, keystone, warn)
                             .await?,
-                        imports_whole_nodes: baton.imports_whole_nodes().await?,
                         baton,
                         is_forced: force,
                         archive: None.into(),

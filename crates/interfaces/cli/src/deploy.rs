@@ -256,15 +256,8 @@ impl AdminClient {
         if preview.matching == 0 {
             return Err(ClientError::new(format!("no node matches `{select}`")));
         }
-        let is_level_4 = preview.as_of.is_some();
-        for (option, is_given) in [("--detach", args.detach), ("--wait", args.wait.is_some())] {
-            if is_given && !is_level_4 {
-                let text = format!("{option} needs feature level 4: upgrade all conductors first");
-                return Err(ClientError::new(text));
-            }
-        }
         let is_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
-        let waits = args.wait.is_some() || is_terminal && is_level_4 && !args.no_wait;
+        let waits = args.wait.is_some() || is_terminal && !args.no_wait;
         if let Some(deploy) = &preview.deploy {
             if is_terminal || args.dry_run {
                 print(&table(&deploy.machines, preview.matching, args.raid));

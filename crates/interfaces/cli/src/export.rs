@@ -334,11 +334,6 @@ impl AdminClient {
                 .await?;
             details.extend(found.nodes.into_iter().map(|one| (one.name.clone(), one)));
         }
-        if details.values().any(|one| one.uuid.is_none()) {
-            return Err(ClientError::new(
-                "this needs a conductor of version 0.4 or later",
-            ));
-        }
         let rows = nodes
             .into_iter()
             .filter_map(|node| details.remove(node.name.as_str()).map(|one| (node, one)));

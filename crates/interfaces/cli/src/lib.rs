@@ -13,7 +13,6 @@ mod batch;
 mod client;
 mod cloud;
 mod command;
-mod compat;
 mod console;
 mod corrections;
 mod deploy;
@@ -227,10 +226,6 @@ impl AdminClient {
         }
         let unknown = || format!("{} responded with {status}: {body}", self.client.base());
         let error = error_text(&body).unwrap_or_else(unknown);
-        if compat::is_unknown_path(status, &body) {
-            let text = format!("{error} The conductor may run an older version than this program.");
-            return Err(ClientError::new(text));
-        }
         Err(ClientError::new(match status {
             401 => format!("{}.{}", error.trim_end_matches('.'), self.login_advice),
             _ => error,
@@ -460,13 +455,10 @@ impl AdminClient {
             .send_within(LEAVE_LIMIT, Method::POST, &path, &body);
         let unknown = "the conductor has not confirmed that it has left; run `baton cluster status` on another one";
         let (status, response) = sent.await.map_err(ClientError::because(unknown))?;
-        let wire::Leaving { leaving, left } = parse(&self.checked(status, response)?)?;
-        if left {
-            return Ok(format!(
-                "conductor {leaving} has left the cluster, and stays out until `baton cluster join`; its log shows where its data directory was moved"
-            ));
-        }
-        self.wait_for_exit(leaving).await
+        let wire::Leaving { leaving, .. } = parse(&self.checked(status, response)?)?;
+        Ok(format!(
+            "conductor {leaving} has left the cluster, and stays out until `baton cluster join`; its log shows where its data directory was moved"
+        ))
     }
 
     /// Removes a member permanently.

@@ -215,7 +215,7 @@ impl LoginArgs {
         let (status, body) = client.send(Method::GET, WHOAMI, None).await?;
         if status == 404 {
             return Err(ClientError::new(format!(
-                "{} does not serve the admin API; the conductor needs version 0.4, authentication, and `[admin] on_api_port = true`",
+                "{} does not serve the admin API; the conductor needs authentication and `[admin] on_api_port = true`",
                 login.endpoint
             )));
         }

@@ -7,17 +7,14 @@
 
 use super::args::{Output, names};
 use super::batch::{Outcome, end_dry_run, refusals};
-use super::compat::is_unknown_path;
-use super::nodes::Node;
 use super::status::display_text;
-use super::{AdminClient, ClientError, parse, with_query};
+use super::{AdminClient, ClientError, with_query};
 use crate::args::selector;
 use baton_admin_types as wire;
 use baton_admin_types::Impact;
 use baton_model::node::power::PowerRequest;
 use clap::ValueEnum as _;
 use clap_complete::engine::ArgValueCompleter;
-use hyper::Method;
 use std::io::IsTerminal as _;
 
 /// A longer selector goes into the body of a request, because hyper refuses such URLs.
@@ -39,7 +36,7 @@ pub enum PowerAction {
 }
 
 impl PowerAction {
-    pub(super) const fn request(self) -> PowerRequest {
+    const fn request(self) -> PowerRequest {
         match self {
             Self::On => PowerRequest::On,
             Self::Off => PowerRequest::Off,
@@ -55,7 +52,7 @@ impl PowerAction {
 #[group(skip)]
 pub struct PowerArgs {
     /// The power action.
-    pub(super) action: PowerAction,
+    action: PowerAction,
     /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as `rack=r12`
     /// or `power=off`. baton skips a node in maintenance unless you give the node's exact name.
     #[arg(required = true, value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
@@ -66,7 +63,7 @@ pub struct PowerArgs {
     /// With `off`: make an emergency stop. An emergency stop includes machines in maintenance, ends
     /// running operations, and continues after any number of failures.
     #[arg(long, conflicts_with_all = ["at_once", "failures"])]
-    pub(super) emergency: bool,
+    emergency: bool,
     /// With `--emergency`: power off the machines even if the conductor cannot reach a majority.
     /// The conductor then uses its own copy of the records.
     #[arg(long, requires = "emergency")]
@@ -85,14 +82,14 @@ pub struct PowerArgs {
     yes: bool,
     /// Maximum number of power actions that run at the same time.
     #[arg(long, value_name = "N", default_value_t = 50)]
-    pub(super) at_once: usize,
+    at_once: usize,
     /// Number of failures to tolerate. After one more failure, baton skips the remaining machines.
     #[arg(long, value_name = "N", default_value_t = 5)]
-    pub(super) failures: usize,
+    failures: usize,
 }
 
 impl PowerArgs {
-    pub(super) fn selector(&self) -> String {
+    fn selector(&self) -> String {
         self.select.join(" ")
     }
 
@@ -108,7 +105,7 @@ impl PowerArgs {
 
     /// Shows the preview and, for more than one machine, asks for confirmation. Returns whether to
     /// proceed.
-    pub(super) fn review(
+    fn review(
         &self,
         operator: &AdminClient,
         preview: &wire::BulkPreview,
@@ -147,24 +144,6 @@ impl PowerArgs {
     }
 }
 
-/// Describes these nodes in the format of a conductor's preview.
-pub(super) fn preview_of(nodes: &[Node]) -> wire::BulkPreview {
-    let count = |is: fn(&Node) -> bool| nodes.iter().filter(|node| is(node)).count();
-    wire::BulkPreview {
-        names: nodes.iter().map(|node| node.name.as_str().into()).collect(),
-        matching: nodes.len(),
-        active: count(|node| node.state == "active"),
-        protected: count(|node| node.is_protected),
-        in_maintenance: count(|node| node.is_in_maintenance),
-        ..Default::default()
-    }
-}
-
-/// Returns the confirmation prompt for applying the action `what` to these machines.
-pub(super) fn question(what: &str, nodes: &[Node]) -> String {
-    question_of(what, &preview_of(nodes))
-}
-
 /// Returns a line for a question about several machines, if some are in use.
 pub(super) fn pace_of(preview: &wire::BulkPreview, at_once: usize, failures: usize) -> String {
     if preview.active == 0 || preview.matching < 2 {
@@ -182,6 +161,7 @@ pub(super) fn pace_of(preview: &wire::BulkPreview, at_once: usize, failures: usi
     )
 }
 
+/// Returns the confirmation prompt for applying the action `what` to these machines.
 pub(super) fn question_of(what: &str, preview: &wire::BulkPreview) -> String {
     let special = [
         (preview.active, "active"),
@@ -230,25 +210,10 @@ impl AdminClient {
             skip_unknown: args.skip_protected,
             keep_data: false,
         };
-        let (status, preview) = match with_query(&path, &query) {
-            url if url.len() <= URL_BYTES_MAX => self.send(Method::GET, &url, None).await?,
-            _ => {
-                self.send(
-                    Method::POST,
-                    &format!("{path}/preview"),
-                    Some(serde_json::json!(query)),
-                )
-                .await?
-            }
+        let mut preview: wire::BulkPreview = match with_query(&path, &query) {
+            url if url.len() <= URL_BYTES_MAX => self.fetch(&url).await?,
+            _ => self.call(&format!("{path}/preview"), &query).await?,
         };
-        if is_unknown_path(status, &preview)
-            && !out.is_json()
-            && !args.lockout
-            && !args.skip_protected
-        {
-            return self.power_by_node(&args, print, warn).await;
-        }
-        let mut preview: wire::BulkPreview = parse(&self.checked(status, preview)?)?;
         let body = || wire::BulkRequest {
             without_majority: args.without_majority,
             skip_protected: args.skip_protected,

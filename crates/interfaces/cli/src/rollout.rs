@@ -4,14 +4,12 @@
 
 use super::args::{AdminArgs, FormatArgs, Output, ReportArgs};
 use super::batch::Outcome;
-use super::compat::is_unknown_path;
 use super::progress::{print_stages, stages};
 use super::status::{cells, columns, display_text};
 use super::{AdminClient, ClientError, parse, with_query};
 use baton_admin_types as wire;
 use baton_admin_types::RolloutStatus::{Cancelled, Paused, Running, Stopped};
 use clap::{Args, Subcommand};
-use hyper::Method;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -177,14 +175,11 @@ impl RolloutCommand {
                 let operator = admin.operator()?;
                 let mut report = operator.get(PATH).await?;
                 let mut text = overview(&parse(&report)?);
-                let (status, body) = operator.send(Method::GET, OPERATIONS, None).await?;
-                if !is_unknown_path(status, &body) {
-                    let wire::Operations { operations } = parse(&operator.checked(status, body)?)?;
-                    if !operations.is_empty() {
-                        text = format!("{}\n\n{}", text.trim_end(), commands(&operations));
-                    }
-                    report["operations"] = json!(operations);
+                let wire::Operations { operations } = operator.fetch(OPERATIONS).await?;
+                if !operations.is_empty() {
+                    text = format!("{}\n\n{}", text.trim_end(), commands(&operations));
                 }
+                report["operations"] = json!(operations);
                 form.either(&report, text)
             }
             Self::Show { report, id, all } => {

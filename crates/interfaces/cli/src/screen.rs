@@ -58,7 +58,7 @@ pub(super) fn ask(question: &str) -> Option<bool> {
 }
 
 impl AdminClient {
-    /// Like [`ask`], and names the site. A conductor before 0.7.0 is known only by its URL.
+    /// Like [`ask`], and names the site. A site whose name is not known has its URL.
     pub(super) fn ask(&self, question: &str) -> Option<bool> {
         let site = self
             .client
@@ -69,8 +69,7 @@ impl AdminClient {
         ask(&format!("{before}[site {site}] {last}"))
     }
 
-    /// Like [`Self::ask`], for the commands that version 0.3 ran without a terminal and without
-    /// `--yes`.
+    /// Like [`Self::ask`], for the commands that scripts may run without `--yes`.
     pub(super) fn confirm(&self, question: &str) -> bool {
         self.ask(question).unwrap_or_else(|| {
             output::warn(match self.requires_yes {

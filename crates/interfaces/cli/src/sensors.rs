@@ -15,8 +15,7 @@ const READING_TIMEOUT: Duration = Duration::from_secs(2);
 const NEWEST_MAX: usize = 5;
 
 impl AdminClient {
-    /// Fetches the sensor readings of a node. Returns `None` on failure, for example if the
-    /// conductor runs an older version that cannot read sensors.
+    /// Fetches the sensor readings of a node. Returns `None` on failure.
     pub(super) async fn sensors(&self, node: &str) -> Option<wire::Sensors> {
         let path = format!("/admin/v1/nodes/{node}/sensors");
         let deadline = Instant::now() + READING_TIMEOUT;

@@ -27,8 +27,8 @@ fn judge(status: &ConfigStatus) -> CheckResult {
     })
 }
 
-/// Returns `None` if the conductor cannot say, for example because it is older than 0.7.0. People
-/// check a changed file before they restart, so a difference is no failure.
+/// Returns `None` if the conductor cannot be asked. People check a changed file before they
+/// restart, so a difference is no failure.
 pub(super) async fn check(config: &Config) -> Option<Finding> {
     let operator = AdminClient::new(config, None).ok()?;
     let result = judge(&operator.fetch(PATH).await.ok()?);
@@ -51,7 +51,6 @@ pub async fn await_reload(config: &Config) -> Result<bool, ClientError> {
     let deadline = Instant::now() + RELOAD_MAX;
     let ask = async || AdminClient::new(config, None)?.fetch(PATH).await;
     loop {
-        // After an upgrade of the package, an older conductor can still be running.
         let status: ConfigStatus = match ask().await {
             Ok(status) => status,
             Err(error) if is_stopped(config).await => return Err(error),

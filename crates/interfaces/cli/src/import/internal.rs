@@ -3,19 +3,13 @@
 
 use super::Move;
 use super::records::text;
-use crate::{AdminClient, ClientError, POLL_INTERVAL, list};
+use crate::ClientError;
 use baton_admin_types::{ImportRequest, ImportState};
-use baton_model::level::Feature;
 use baton_model::node::imported::INTERNAL_KEYS;
 use baton_model::node::inspected::FINDINGS_BYTES_MAX;
 use baton_model::node::steps::LESSEE_IS_AUTOMATIC;
 use hyper::Method;
 use serde_json::{Value, json};
-use std::time::Duration;
-use tokio::time::{Instant, sleep};
-
-/// A new cluster reaches its feature level within seconds.
-const LEVEL_TIMEOUT: Duration = Duration::from_secs(15);
 
 fn path(node: &Value) -> String {
     format!("/admin/v1/import/nodes/{}", text(node, "uuid"))
@@ -29,28 +23,6 @@ pub(super) fn has_endless_lease(here: &Value, there: &Value) -> bool {
         && !is_automatic(here)
         && here["lessee"].is_string()
         && here["lessee"] == there["lessee"]
-}
-
-impl AdminClient {
-    /// Whether the cluster can store these parts of a node.
-    pub(crate) async fn imports_whole_nodes(&self) -> Result<bool, ClientError> {
-        let knows = |one: &Value| {
-            Some(Feature::Imports.is_in(one["feature_level"].as_u64()?.try_into().ok()?))
-        };
-        let deadline = Instant::now() + LEVEL_TIMEOUT;
-        loop {
-            let cluster = self.get("/admin/v1/members").await?;
-            let has_older = list(&cluster["members"])
-                .iter()
-                .any(|one| knows(one) == Some(false));
-            match knows(&cluster) {
-                Some(false) if !has_older && Instant::now() < deadline => {
-                    sleep(POLL_INTERVAL).await
-                }
-                known => return Ok(known == Some(true)),
-            }
-        }
-    }
 }
 
 impl Move<'_> {
@@ -96,10 +68,7 @@ impl Move<'_> {
         node: &Value,
         parts: &ImportRequest,
     ) -> Result<(), ClientError> {
-        if self.imports_whole_nodes {
-            self.baton.put(&path(node), json!(parts)).await?;
-        }
-        Ok(())
+        self.baton.put(&path(node), json!(parts)).await.map(drop)
     }
 
     /// `None` if baton has not stored these parts of the node.
@@ -107,9 +76,6 @@ impl Move<'_> {
         &self,
         node: &Value,
     ) -> Result<Option<bool>, ClientError> {
-        if !self.imports_whole_nodes {
-            return Ok(None);
-        }
         Ok(self
             .baton
             .fetch::<ImportState>(&path(node))
@@ -124,7 +90,7 @@ impl Move<'_> {
         there: &Value,
         is_trial: bool,
     ) -> Result<Vec<String>, ClientError> {
-        if !self.imports_whole_nodes || self.have_passwords_changed(there).await?.is_some() {
+        if self.have_passwords_changed(there).await?.is_some() {
             return Ok(Vec::new());
         }
         let lacks_lease = has_endless_lease(here, there);

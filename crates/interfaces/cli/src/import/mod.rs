@@ -77,8 +77,6 @@ pub(super) struct Move<'a> {
     pub(super) at_once: usize,
     /// Skip the confirmation prompt.
     pub(super) skips_confirmation: bool,
-    /// Whether the cluster is new enough for [`internal`].
-    pub(super) imports_whole_nodes: bool,
     /// Return a node although Ironic lacks some of its edits.
     pub(super) is_forced: bool,
     /// The file of [`archive`], once a node has needed it.
@@ -176,16 +174,6 @@ impl Move<'_> {
         let is_asked = lost > 0 && !is_trial && !self.skips_confirmation;
         if is_asked && !self.baton.confirm(&question) {
             return Err(ClientError::new("nothing was changed"));
-        }
-        if is_trial && !records::can_validate(&self.baton).await? {
-            (self.warn)(
-                "the conductor runs an older version and cannot validate records in advance, so --move may refuse more than this preview",
-            );
-        }
-        if !self.imports_whole_nodes {
-            (self.warn)(
-                "a conductor runs an older version, so verify steps run, inventories are left out, and leases do not end with their instances; repeat --move after the upgrade",
-            );
         }
         let is_complete = self.copy_shared_records(version, is_trial).await;
         // The nodes that have passed, which a child node can have as its parent.

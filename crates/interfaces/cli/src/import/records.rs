@@ -123,7 +123,7 @@ pub(super) fn differences(wanted: &Value, shown: &Value, path: &str) -> Vec<Stri
     let is_equal = match (wanted, shown) {
         _ if READ_AGAIN.contains(&path) => true,
         _ if is_masked(wanted) || is_masked(shown) => !shown.is_null(),
-        // An older conductor lacks some fields, which is no loss if they are not set.
+        // baton lacks some fields of a newer Ironic, which is no loss if they are not set.
         (_, Value::Null) if !path.contains('/') => is_empty(wanted),
         (Value::Object(wanted), Value::Object(_)) => {
             let each = wanted.iter();
@@ -185,22 +185,6 @@ pub(super) struct Record {
 /// Makes baton validate a new record without storing it.
 const DRY_RUN: &str = "?dry_run=true";
 
-/// Whether the error is the response of an older conductor to [`DRY_RUN`].
-fn lacks_dry_run(error: &ClientError) -> bool {
-    error.to_string() == "Unexpected arguments: dry_run"
-}
-
-/// Whether the conductor validates records for a preview.
-pub(super) async fn can_validate(baton: &AdminClient) -> Result<bool, ClientError> {
-    match baton
-        .post(&format!("/v1/chassis{DRY_RUN}"), json!({}))
-        .await
-    {
-        Err(error) if lacks_dry_run(&error) => Ok(false),
-        other => other.map(|_| true),
-    }
-}
-
 impl Record {
     pub(super) fn of(collection: &'static Collection, document: &Value) -> Self {
         let fields = fields_to_copy(document).into();
@@ -225,8 +209,8 @@ impl Record {
         // Each round removes a field or ends the loop.
         loop {
             let error = match baton.post(&path, body.clone().into()).await {
-                Err(error) if !lacks_dry_run(&error) => error.to_string(),
-                _ => return Ok(lost),
+                Ok(_) => return Ok(lost),
+                Err(error) => error.to_string(),
             };
             let is_unknown = |key: &&String| error.contains(&format!("('{key}' was unexpected)"));
             let Some(key) = body.keys().find(is_unknown).cloned() else {

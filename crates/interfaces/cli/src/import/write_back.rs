@@ -76,7 +76,7 @@ impl Edits {
         for (pointer, value) in changed(&expected.fields, &fields_to_copy(here).into(), "") {
             let (field, root) = (&pointer[1..], pointer.split('/').nth(1).unwrap_or_default());
             let shown = there.pointer(&pointer).unwrap_or(&Value::Null);
-            // An older Ironic, or an older baton, lacks some fields.
+            // Either side can lack a field that the other one has.
             if there.get(root).is_none() || here.get(root).is_none() || *shown == value {
                 continue;
             }

@@ -18,7 +18,6 @@ use baton_config::Config;
 use baton_model::causes::with_causes;
 use baton_model::driver::BmcTarget;
 use baton_model::hardware::bmc_target;
-use baton_model::level::Feature;
 use baton_model::machine::Call;
 use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::port::machine::Machines;
@@ -122,7 +121,7 @@ impl Observation {
         conductor.client.observer_noted.call_once(|| ());
         let is_ready = |members: &wire::Members| {
             let is_up = |one: &wire::Member| one.status == Some(wire::ConductorStatus::Up);
-            members.members.iter().any(is_up) && state.read().has(Feature::SystemUuids)
+            members.members.iter().any(is_up)
         };
         conductor
             .poll_until("/admin/v1/members", START_LIMIT, is_ready)
