@@ -12,6 +12,7 @@ use crate::support::rack::Endpoint;
 use crate::support::{
     BATON, Running, Timers, client, eventually, outcome, start_conductors, succeeds,
 };
+use baton_model::url::Url;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 use std::fs;
@@ -89,6 +90,8 @@ impl Lab {
         let mut command =
             namespace.map_or_else(|| Command::new(program), |one| one.command(program));
         command.args(line.split_whitespace()).current_dir(&self.dir);
+        // A proxy of the developer cannot reach the servers of a test.
+        command.env("no_proxy", "*");
         command
     }
 
@@ -385,7 +388,9 @@ pub(crate) fn serve(dir: &Path) -> String {
         for mut stream in listener.incoming().flatten() {
             let lines = BufReader::new(&stream).lines().map_while(Result::ok);
             let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
-            let body = fs::read(dir.join(&head[0].split(' ').nth(1).unwrap()[1..]));
+            // As a proxy, the server gets a whole URL.
+            let path = Url::split(head[0].split(' ').nth(1).unwrap()).path;
+            let body = fs::read(dir.join(&path[1..]));
             let status = if body.is_ok() {
                 "200 OK"
             } else {
@@ -441,6 +446,28 @@ fn only_a_verified_pair_of_kernel_and_ramdisk_is_installed() {
     let printed = succeeds(&mut lab.first_from("c1", "bare", "ramdisk"));
     assert!(printed.contains("bare was not verified"), "{printed}");
     assert_eq!(installed(), ["another kernel", RAMDISK]);
+}
+
+#[test]
+fn the_agent_is_downloaded_through_the_proxy_of_the_environment() {
+    let lab = Lab::new();
+    let running = serve(lab.dir.path());
+    // Nothing listens on this port of the test.
+    let stopped = format!("http://127.0.0.1:{}", lab.port + 5);
+    let setup = |server: &str, proxy: &str, no_proxy: &str| {
+        let [kernel, ramdisk] = ["kernel", "ramdisk"].map(|name| format!("{server}/{name}"));
+        let mut command = lab.first_from("c1", &kernel, &ramdisk);
+        command.env("http_proxy", proxy).env("no_proxy", no_proxy);
+        command
+    };
+    fails(
+        &mut setup(&running, &stopped, "other.invalid"),
+        "name the server in no_proxy",
+    );
+    let direct = succeeds(&mut setup(&running, &stopped, "127.0.0.1"));
+    assert!(!direct.contains("through the proxy"), "{direct}");
+    let proxied = succeeds(&mut setup(&stopped, &running, "other.invalid"));
+    assert!(proxied.contains("through the proxy"), "{proxied}");
 }
 
 #[test]

@@ -29,7 +29,7 @@ pub use services::is_dnsmasq_stopped;
 
 use anyhow::{Context as _, ensure};
 use baton_cluster::identity::LEFT_FILE;
-use baton_config::Config;
+use baton_config::{Config, Proxy};
 use baton_model::env::Clock;
 use baton_model::node::architecture::{self, ARM64, X86_64};
 use baton_provision::boot::Loaders;
@@ -355,7 +355,7 @@ pub async fn run(
             ramdisk::provide(&layout, given, branch, args.update_agent).await?;
             let again = site.arm_agent_sources.clone().filter(|_| args.update_agent);
             if let Some(given) = args.agent(ARM64).or(again) {
-                ramdisk::install(&layout, layout.arm_agent(), given).await?;
+                ramdisk::install(&layout, layout.arm_agent(), given, Proxy::of_process).await?;
             }
         }
     }

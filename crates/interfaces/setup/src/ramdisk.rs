@@ -28,6 +28,9 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for a server whose packets a firewall drops.
 const SILENCE_MAX: Duration = Duration::from_secs(20);
 
+/// Returns the proxy for a URL, like [`Proxy::of_process`].
+type FindProxy = fn(&str) -> Result<Option<Proxy>, String>;
+
 /// A kernel or ramdisk that is being copied.
 pub(super) struct Incoming {
     draft: Draft,
@@ -139,25 +142,26 @@ pub(super) async fn provide(
     is_update: bool,
 ) -> anyhow::Result<()> {
     if let Some(given) = given {
-        return install(layout, layout.agent(), given).await;
+        return install(layout, layout.agent(), given, Proxy::of_process).await;
     }
     let targets = layout.agent();
     if !is_update && targets.iter().all(|target| target.exists()) {
         targets.iter().for_each(|target| report("kept", target));
         return Ok(());
     }
-    install_published(layout, PUBLISHED, branch).await
+    install_published(layout, PUBLISHED, branch, Proxy::of_process).await
 }
 
 async fn install_published(
     layout: &Layout,
     base: &str,
     branch: Option<&str>,
+    find_proxy: FindProxy,
 ) -> anyhow::Result<()> {
     let of = |branch| ["kernel", "initramfs"].map(|ending| format!("{base}-{branch}.{ending}"));
     let is_gone = |error: &WebError| error.status == Some(404);
     if let Some(branch) = branch {
-        match install(layout, layout.agent(), of(branch)).await {
+        match install(layout, layout.agent(), of(branch), find_proxy).await {
             // A branch ends, and baton may be installed after that.
             Err(error) if error.downcast_ref().is_some_and(is_gone) => output::warn(&format!(
                 "the deploy agent of {branch} is not published; taking the development build"
@@ -165,7 +169,7 @@ async fn install_published(
             done => return done,
         }
     }
-    install(layout, layout.agent(), of("master")).await
+    install(layout, layout.agent(), of("master"), find_proxy).await
 }
 
 /// Gets a kernel and its ramdisk from these files or URLs.
@@ -173,16 +177,24 @@ pub(super) async fn install(
     layout: &Layout,
     targets: [PathBuf; 2],
     sources: [String; 2],
+    find_proxy: FindProxy,
 ) -> anyhow::Result<()> {
     // They belong together, so neither is installed before both are verified.
     let mut both = Vec::new();
     for (source, target) in sources.iter().zip(&targets) {
         let incoming = if WebAddress::has_http_scheme(source) {
-            let downloaded = Box::pin(download(source, target, layout)).await;
-            downloaded.context(
-                "the deploy agent was not downloaded. Without direct access to the server, set https_proxy, or get kernel and ramdisk \
-                 with their .sha256 files elsewhere, and use --kernel FILE --ramdisk FILE",
-            )?
+            let proxy = find_proxy(source).map_err(anyhow::Error::msg)?;
+            let advice = match proxy {
+                Some(_) => "If the proxy cannot reach the server, name the server in no_proxy",
+                None => "Without direct access to the server, set https_proxy",
+            };
+            let downloaded = Box::pin(download(source, proxy, target, layout)).await;
+            downloaded.with_context(|| {
+                format!(
+                    "the deploy agent was not downloaded. {advice}, or get kernel and ramdisk with their .sha256 files elsewhere, \
+                     and use --kernel FILE --ramdisk FILE"
+                )
+            })?
         } else {
             copy(
                 source.strip_prefix("file://").unwrap_or(source),
@@ -201,31 +213,16 @@ fn expected(listing: &[u8], name: &str) -> anyhow::Result<Box<str>> {
     found.with_context(|| format!("could not use {name}.sha256"))
 }
 
-/// Uses the proxy of the environment only if the direct download fails. Versions before 0.4.0
-/// ignore the variables, so at some sites they name a proxy that cannot reach the server.
-async fn download(url: &str, target: &Path, layout: &Layout) -> anyhow::Result<Incoming> {
-    let error = match Box::pin(download_with(None, url, target, layout)).await {
-        Ok(incoming) => return Ok(incoming),
-        Err(error) => error,
-    };
-    match Proxy::of_process(url) {
-        Ok(None) => Err(error),
-        Err(reason) => Err(error.context(reason)),
-        Ok(proxy) => {
-            output::warn(&format!(
-                "{error:#}; trying the proxy. The conductor needs its own setting, `deploy.download_proxy`"
-            ));
-            Box::pin(download_with(proxy, url, target, layout)).await
-        }
-    }
-}
-
-async fn download_with(
-    proxy: Option<Proxy>,
+async fn download(
     url: &str,
+    proxy: Option<Proxy>,
     target: &Path,
     layout: &Layout,
 ) -> anyhow::Result<Incoming> {
+    let route = proxy.as_ref().map_or(
+        "",
+        |_| " through the proxy; the conductor needs its own setting, `deploy.download_proxy`",
+    );
     let web = Web::new(WebOptions {
         proxy,
         // The operator has chosen this server.
@@ -240,7 +237,7 @@ async fn download_with(
     let parse = |url: &str| WebAddress::parse(url).map_err(anyhow::Error::msg);
     let address = parse(url)?;
     let plain = url.split(['?', '#']).next().unwrap_or_default();
-    output::print(&format!("downloading {address}"));
+    output::print(&format!("downloading {address}{route}"));
     let listing = web
         .read(&parse(&format!("{plain}.sha256"))?, CHECKSUM_BYTES_MAX)
         .await?;
@@ -299,7 +296,9 @@ mod tests {
             (Some("stable"), "stable"),
             (Some("ended"), "master"),
         ] {
-            install_published(&layout, &base, branch).await.unwrap();
+            install_published(&layout, &base, branch, |_| Ok(None))
+                .await
+                .unwrap();
             let kernel = files::read(&layout.agent()[0]).unwrap();
             assert_eq!(kernel, format!("/ipa-{expected}.kernel"));
         }
