@@ -45,7 +45,7 @@ use baton_model::command::{Command, Proposal, ProposalId, Refusal, Reply};
 use baton_model::deadlines;
 use baton_model::env::Env;
 use baton_model::ids::{ConductorId, StartCount};
-use baton_model::level::FLOOR;
+use baton_model::level::{self, FLOOR};
 use baton_model::node::edit::Refused;
 use baton_model::planted::planted;
 use baton_model::port::BoxFuture;
@@ -279,8 +279,7 @@ impl Cluster {
     pub async fn propose(&self, command: Command) -> Result<Reply, ProposeError> {
         // A new cluster, a restored backup and the data of an old release begin below the level
         // that all commands assume. A majority suffices, because older members are refused.
-        let level = self.0.view.read().level();
-        if level < FLOOR {
+        if !level::is_supported(self.0.view.read().level()) {
             let raised = Box::pin(self.commit(Command::RaiseLevel(FLOOR))).await;
             // Whatever has become of that entry, `command` was not proposed.
             raised.map_err(

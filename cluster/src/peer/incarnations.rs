@@ -21,7 +21,7 @@
 use crate::codec::peer::{Process, Refusal};
 use crate::raft::types::RaftId;
 use baton_model::ids::StartCount;
-use baton_model::level::{FLOOR, LAST_RELEASE};
+use baton_model::level::{self, LAST_RELEASE};
 use baton_model::planted::planted;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -203,7 +203,7 @@ impl PeerProcesses {
     pub fn check_version(&self, process: Process) -> Result<(), Denied> {
         let level = self.known(0).level;
         // Both sides of the connection log the reason.
-        let reason = if process.level < FLOOR {
+        let reason = if !level::is_supported(process.level) {
             format!(
                 "a conductor of feature level {} cannot run beside a version after baton {LAST_RELEASE}. Upgrade \
                  all conductors to {LAST_RELEASE} first; or stop all conductors, install the new version, and start them",
@@ -312,6 +312,7 @@ impl PeerProcess {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use baton_model::level::FLOOR;
     use std::sync::Arc;
 
     const fn process(starts: u64, life: u64) -> Process {

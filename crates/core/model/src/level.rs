@@ -58,6 +58,12 @@ pub const LEVEL: u32 = if cfg!(feature = "next-version") {
     OWN
 };
 
+/// Whether this version works with a conductor, or in a cluster, of this level.
+#[must_use]
+pub const fn is_supported(level: u32) -> bool {
+    level >= FLOOR
+}
+
 /// Defines [`Feature`] from a table, so that each feature is listed once.
 macro_rules! features {
     ($($level:literal => { $($(#[$attribute:meta])* $name:ident,)* })*) => {

@@ -2,11 +2,11 @@
 //! copied `Since` mark would compile, but the data of that release could no longer be read.
 
 use super::Finding;
+use super::levels::{TABLE, features};
 use super::tree::Tree;
 
-const TABLE: &str = "crates/core/model/src/level.rs";
-
 /// Each released level after the first, with the numbers of its `Since` marks and its features.
+/// A feature that `apply` does not check leaves this count when `FLOOR` reaches its level.
 const RELEASED: &[(u32, [usize; 2])] = &[
     (2, [43, 17]),
     (3, [44, 23]),
@@ -31,13 +31,10 @@ pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
 /// Returns the numbers of the `Since` marks and of the features of `level`.
 fn count(tree: &Tree, level: u32) -> [usize; 2] {
     let is_code = |line: &&str| !line.trim_start().starts_with("//");
-    let (mark, heading) = (format!("Since::<{level}>"), format!("{level} => {{"));
+    let mark = format!("Since::<{level}>");
     let lines = tree.production().flat_map(|(_, code)| code.lines());
-    let marks = lines.filter(|line| line.contains(&mark));
-    let table = tree.get(TABLE).unwrap_or_default().lines().map(str::trim);
-    let rows = table.skip_while(|line| *line != heading).skip(1);
-    let rows = rows.take_while(|line| *line != "}");
-    [marks.filter(is_code).count(), rows.filter(is_code).count()]
+    let marks = lines.filter(|line| line.contains(&mark)).filter(is_code);
+    [marks.count(), features(tree, level).count()]
 }
 
 #[cfg(test)]
