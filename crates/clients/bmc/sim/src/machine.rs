@@ -233,11 +233,6 @@ impl Machine {
         }
     }
 
-    /// Sets the delays for future commands.
-    pub const fn set_timing(&mut self, timing: Timing) {
-        self.timing = timing;
-    }
-
     fn turn(&mut self, now: Mono, edge: Edge, delay: Duration, origin: &Origin) -> Outcome {
         let wanted = edge == Edge::On;
         let heading = self.pending.back().map_or(self.on, |step| match step.edge {
