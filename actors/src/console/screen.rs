@@ -1,5 +1,6 @@
 //! The last lines of a machine's console output, without terminal control sequences.
 
+use anstream::adapter::strip_str;
 use std::collections::VecDeque;
 
 /// The number of lines that `Screen::last_lines` returns. The reason for a failed boot is in the
@@ -7,6 +8,11 @@ use std::collections::VecDeque;
 const LINES_MAX: usize = 3;
 /// The longest line that is kept.
 const CHARACTERS_MAX: usize = 160;
+/// The longest line that is collected, with its escape sequences. Firmware can set the colours for
+/// each character.
+const LINE_BYTES_MAX: usize = CHARACTERS_MAX * 32;
+/// The end of a longer line that is still collected, to find a cursor movement in it.
+const TAIL_BYTES: usize = 16;
 /// What the kernel prints in front of its parameters. The first letter is left out to match both
 /// `Command line` and `command line`.
 const COMMAND_LINE: &str = "ommand line";
@@ -19,47 +25,19 @@ const SECRET_DIGITS: usize = 16;
 pub(crate) struct Screen {
     lines: VecDeque<String>,
     line: Vec<u8>,
-    state: ParserState,
     is_new: bool,
-}
-
-/// The state of the escape sequence parser.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum ParserState {
-    #[default]
-    Text,
-    /// After ESC.
-    Escape,
-    /// In a sequence that began with `ESC [` and ends with a letter.
-    Sequence,
 }
 
 impl Screen {
     /// Appends console output.
     pub(crate) fn print(&mut self, text: &[u8]) {
         for &byte in text {
-            match (self.state, byte) {
-                (_, 0x1B) => self.state = ParserState::Escape,
-                (ParserState::Escape, b'[') => self.state = ParserState::Sequence,
-                (ParserState::Escape, _) => self.state = ParserState::Text,
-                (ParserState::Sequence, b'@'..=b'~') => {
-                    self.state = ParserState::Text;
-                    // The cursor moves elsewhere: what follows does not belong to this line.
-                    if matches!(byte, b'A' | b'B' | b'H' | b'f' | b'J') {
-                        self.end_line();
-                    }
-                }
-                (ParserState::Sequence, _) => {}
-                (ParserState::Text, b'\n' | b'\r') => self.end_line(),
-                (ParserState::Text, b'\t') if self.line.last() != Some(&b' ') => {
-                    self.line.push(b' ')
-                }
-                (ParserState::Text, byte)
-                    if byte >= b' ' && self.line.len() < CHARACTERS_MAX * 8 =>
-                {
-                    self.line.push(byte);
-                }
-                (ParserState::Text, _) => {}
+            if self.line.len() == LINE_BYTES_MAX {
+                self.line.remove(LINE_BYTES_MAX - TAIL_BYTES);
+            }
+            self.line.push(byte);
+            if matches!(byte, b'\n' | b'\r') || ends_with_cursor_movement(&self.line) {
+                self.end_line();
             }
         }
     }
@@ -83,9 +61,19 @@ impl Screen {
     }
 }
 
-/// Returns a line as text, with possible secrets removed.
+/// Whether the cursor has just moved elsewhere, so that what follows does not belong to this line.
+fn ends_with_cursor_movement(line: &[u8]) -> bool {
+    let [before @ .., b'A' | b'B' | b'H' | b'f' | b'J'] = line else {
+        return false;
+    };
+    let introducer = before.iter().rposition(|byte| !matches!(byte, b'0'..=b'?'));
+    introducer.is_some_and(|at| before[..=at].ends_with(b"\x1b["))
+}
+
+/// Returns a line as text, without escape sequences and possible secrets. A sequence ends with its
+/// line, so noise that starts one hides no further lines.
 fn readable(line: &[u8]) -> String {
-    let text = String::from_utf8_lossy(line);
+    let text = strip_str(&String::from_utf8_lossy(line)).to_string();
     // Cut off the kernel's parameters, which can contain passwords of the ramdisk.
     let end = text.find(COMMAND_LINE).map(|at| at + COMMAND_LINE.len());
     let text = text.get(..end.unwrap_or(text.len())).unwrap_or_default();
@@ -124,5 +112,33 @@ mod tests {
         screen.print(b" found\n");
         let lines = screen.last_lines().expect("new ones");
         assert!(lines.ends_with(" / No root found"), "{lines}");
+    }
+
+    #[test]
+    fn titles_noise_and_drawn_screens_leave_readable_lines() {
+        let long = [&[b'x'; 2 * LINE_BYTES_MAX][..], b"\x1b[2;1Hnext\n"].concat();
+        let cut = format!("{} / next", "x".repeat(CHARACTERS_MAX));
+        for (output, lines) in [
+            (
+                &b"one \x1b]0;title of\x07line\x1b(B\x1b[m too\n"[..],
+                "one line too",
+            ),
+            (
+                b"\x1b[1;1HMenu\x1b[2;1HBoot\tf\0ailed\x1b[J",
+                "Menu / Boot failed",
+            ),
+            (b"noise\x1b]x\nNo root\n", "noise / No root"),
+            // Code page 437, in which firmware draws its frames.
+            (
+                b"\xc4\x1b[0mSetup\xb3\x1b[2;1HExit\n",
+                "\u{fffd}Setup\u{fffd} / Exit",
+            ),
+            (b"command\x1b[0m line: rootpwd=x\n", "command line"),
+            (&long, &cut),
+        ] {
+            let mut screen = Screen::default();
+            output.chunks(3).for_each(|part| screen.print(part));
+            assert_eq!(screen.last_lines().as_deref(), Some(lines));
+        }
     }
 }
