@@ -2,11 +2,14 @@
 
 use baton_model::url::Url;
 use hyper::Uri;
-use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, percent_encode};
+use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 use std::fmt;
 
 /// What a request line cannot contain, besides the bytes that are not ASCII.
 const UNSENDABLE: &AsciiSet = &CONTROLS.add(b' ');
+
+/// All characters of a path that play no part in resolving it.
+const OPAQUE: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.');
 
 /// Maximum length of a URL. Signed URLs have up to 2 KB, and web servers refuse more than 8 KB.
 const CHARS_MAX: usize = 8192;
@@ -85,7 +88,7 @@ impl WebAddress {
     pub(super) fn target(&self) -> String {
         let uri = self.uri();
         let query = uri.query().map(|query| format!("?{query}"));
-        let target = format!("{}{}", without_dots(uri.path()), query.unwrap_or_default());
+        let target = format!("{}{}", resolve(uri.path(), ""), query.unwrap_or_default());
         percent_encode(target.as_bytes(), UNSENDABLE).to_string()
     }
 
@@ -115,36 +118,34 @@ impl WebAddress {
         {
             return Self::parse(location);
         }
-        let uri = self.uri();
-        let scheme = uri.scheme_str().unwrap_or_default();
-        let host = self.host();
-        let path = uri.path();
-        Self::parse(&if location.starts_with("//") {
-            format!("{scheme}:{location}")
-        } else if location.starts_with('/') {
-            format!("{scheme}://{host}{location}")
-        } else if location.starts_with('?') {
-            format!("{scheme}://{host}{path}{location}")
-        } else {
-            let path = without_dots(path);
-            let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
-            format!("{scheme}://{host}{folder}/{location}")
-        })
+        let Url {
+            prefix, host, path, ..
+        } = Url::split(&self.0);
+        if let Some(rest) = location.strip_prefix("//") {
+            return Self::parse(&format!("{prefix}{rest}"));
+        }
+        let end = location.find(['?', '#']).unwrap_or(location.len());
+        let (reference, query) = location.split_at(end);
+        Self::parse(&format!(
+            "{prefix}{host}{}{query}",
+            resolve(path, reference)
+        ))
     }
 }
 
-/// Resolves the segments `.` and `..` (RFC 3986 §5.2.4). Object stores would take them literally.
-fn without_dots(path: &str) -> String {
-    let mut kept = Vec::new();
-    for segment in path.split('/').skip(1) {
-        match segment {
-            "." => {}
-            ".." => drop(kept.pop()),
-            _ => kept.push(segment),
-        }
-    }
-    kept.extend((path.ends_with("/.") || path.ends_with("/..")).then_some(""));
-    format!("/{}", kept.join("/"))
+/// Returns the path to which the path `reference` leads from the path `base` (RFC 3986 §5.2). It
+/// has no segments `.` and `..`, which object stores would take literally.
+///
+/// A signature covers the host, path and query as they were written, and `url` normalizes all three:
+/// for example, it takes `%2e` for a dot and `\` for a slash. So it gets only the paths, escaped.
+fn resolve(base: &str, reference: &str) -> String {
+    let escaped = |path: &str| percent_encode(path.as_bytes(), OPAQUE).to_string();
+    let resolved = url::Url::parse(&format!("http://host{}", escaped(base)))
+        .and_then(|base| base.join(&escaped(reference)))
+        .expect("escaped paths are valid");
+    percent_decode_str(resolved.path())
+        .decode_utf8_lossy()
+        .into_owned()
 }
 
 impl fmt::Display for WebAddress {
@@ -200,6 +201,16 @@ mod tests {
     }
 
     #[test]
+    fn the_host_and_a_default_port_stay_as_written() {
+        let text = "https://Bucket.Example:443/a%7e?b='";
+        let address = WebAddress::parse(text).unwrap();
+        assert_eq!(address.host(), "Bucket.Example:443");
+        for location in [text, "//Bucket.Example:443/a%7e?b='", "a%7e?b='", "?b='"] {
+            assert_eq!(address.join(location.as_bytes()).unwrap().expose(), text);
+        }
+    }
+
+    #[test]
     fn locations_are_followed_as_the_standard_says() {
         let from = WebAddress::parse("http://u:p@h:8080/a/b?c").unwrap();
         for (location, to) in [
@@ -209,6 +220,7 @@ mod tests {
             ("x", "http://h:8080/a/x"),
             ("x/y:z", "http://h:8080/a/x/y:z"),
             ("?y", "http://h:8080/a/b?y"),
+            ("../../x/./y/..?/../z", "http://h:8080/x/?/../z"),
         ] {
             assert_eq!(
                 from.join(location.as_bytes()).unwrap().expose(),

@@ -21,4 +21,5 @@ mod renewal;
 mod retries;
 mod rig;
 mod served;
+mod signed_urls;
 mod switches;
