@@ -1,6 +1,7 @@
 //! The service catalog of a token, and the selection of an endpoint from it.
 
 use crate::options::ComputeOptions;
+use baton_model::url::Url;
 use serde::Deserialize;
 
 #[derive(Clone, Debug, Deserialize)]
@@ -84,11 +85,10 @@ pub(crate) fn endpoint(catalog: &[Service], options: &ComputeOptions) -> Result<
 /// appended.
 pub(crate) fn base(url: &str) -> String {
     let url = url.trim_end_matches('/');
-    let path = url.split_once("://").map_or(url, |(_, rest)| rest);
-    if path.contains('/') {
-        url.to_owned()
-    } else {
+    if Url::split(url).path.is_empty() {
         format!("{url}/v2.1")
+    } else {
+        url.to_owned()
     }
 }
 

@@ -5,6 +5,7 @@ use crate::auth::Method;
 use baton_config::sections::{Login, NovaSection};
 use baton_config::tls::{self, CertificateError, private_key};
 use baton_model::secret::Secret;
+use baton_model::url::Url;
 use rustls::ClientConfig;
 use std::path::PathBuf;
 
@@ -85,10 +86,10 @@ impl ComputeOptions {
             ("auth_url", auth.as_ref().map(|(url, _)| url)),
             ("endpoint_override", login.endpoint_override.as_ref()),
         ] {
-            if let Some(value) = value
-                && !(value.starts_with("http://") || value.starts_with("https://"))
+            if let Some(url) = value.map(|value| Url::split(value))
+                && !url.is_web()
             {
-                let value = value.clone();
+                let value = url.to_string();
                 return Err(OptionsError::Address {
                     section,
                     option,

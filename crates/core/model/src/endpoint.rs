@@ -91,7 +91,7 @@ impl Endpoint {
                 Self::at(Protocol::Ipmi, ipmi.address.as_bytes(), ipmi.port, prefix)
             }
             BmcTarget::Redfish(redfish) => {
-                let (host, port) = split_origin(&redfish.origin);
+                let (host, port) = redfish.host_and_port();
                 Self::at(Protocol::Redfish, host.as_bytes(), port, prefix)
             }
             BmcTarget::Fake => {
@@ -144,23 +144,6 @@ impl Endpoint {
 const fn keep(bits: u128, width: u32, prefix: u8) -> u128 {
     let drop = width.saturating_sub(prefix as u32);
     if drop >= 128 { 0 } else { bits >> drop << drop }
-}
-
-/// Host and port of `http[s]://host[:port]`; IPv6 literals lose their brackets.
-fn split_origin(origin: &str) -> (&str, u16) {
-    let (default_port, rest) = match origin.split_once("://") {
-        Some(("http", rest)) => (80, rest),
-        Some((_, rest)) => (443, rest),
-        None => (443, origin),
-    };
-    if let Some((host, after)) = rest.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-        let port = after.strip_prefix(':').and_then(|port| port.parse().ok());
-        return (host, port.unwrap_or(default_port));
-    }
-    match rest.rsplit_once(':') {
-        Some((host, port)) => (host, port.parse().unwrap_or(default_port)),
-        None => (rest, default_port),
-    }
 }
 
 /// The offset basis of 64-bit FNV-1a (Fowler, Noll, Vo; RFC 9923). The hash is stable across
@@ -219,10 +202,18 @@ mod tests {
 
     #[test]
     fn origins_are_split() {
-        assert_eq!(split_origin("https://10.0.0.1"), ("10.0.0.1", 443));
-        assert_eq!(split_origin("http://bmc:8000"), ("bmc", 8000));
-        assert_eq!(split_origin("https://[fd00::1]:8443"), ("fd00::1", 8443));
-        assert_eq!(split_origin("https://[fd00::1]"), ("fd00::1", 443));
+        for (address, host, port) in [
+            ("https://10.0.0.1", "10.0.0.1", 443),
+            ("HTTP://bmc", "bmc", 80),
+            ("http://bmc:8000", "bmc", 8000),
+            ("https://[fd00::1]:8443", "fd00::1", 8443),
+            ("https://[fd00::1]", "fd00::1", 443),
+        ] {
+            let info = serde_json::json!({"redfish_address": address});
+            let node = NodeId(Uuid::nil());
+            let target = crate::driver::redfish::parse(node, info.as_object().unwrap()).unwrap();
+            assert_eq!(target.host_and_port(), (host, port));
+        }
     }
 
     #[test]

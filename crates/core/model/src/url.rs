@@ -24,9 +24,15 @@ pub struct Url<'a> {
     pub query: Option<&'a str>,
 }
 
+/// Returns what follows `scheme://` in `text`. The scheme can be written in any case.
+#[must_use]
+pub fn strip_scheme<'a>(text: &'a str, scheme: &str) -> Option<&'a str> {
+    let (found, rest) = text.split_once("://")?;
+    found.eq_ignore_ascii_case(scheme).then_some(rest)
+}
+
 fn has_scheme(text: &str, scheme: &str) -> bool {
-    let parts = text.trim().split_once("://");
-    parts.is_some_and(|(found, _)| found.eq_ignore_ascii_case(scheme))
+    strip_scheme(text.trim(), scheme).is_some()
 }
 
 /// Whether `text` begins with `http://` or `https://`.
@@ -81,6 +87,37 @@ impl<'a> Url<'a> {
     #[must_use]
     pub fn scheme(&self) -> Option<&'a str> {
         self.prefix.strip_suffix("://")
+    }
+
+    /// Whether the URL has this scheme, written in any case.
+    #[must_use]
+    pub fn has_scheme(&self, scheme: &str) -> bool {
+        strip_scheme(self.prefix, scheme).is_some()
+    }
+
+    /// Whether the scheme is `http` or `https`.
+    #[must_use]
+    pub fn is_web(&self) -> bool {
+        self.has_scheme("http") || self.has_scheme("https")
+    }
+
+    /// The port of an `http` or `https` URL, by default that of its scheme. `None` if it is invalid.
+    #[must_use]
+    pub fn web_port(&self) -> Option<u16> {
+        match self.host_and_port().1 {
+            Some(port) => port.parse().ok(),
+            None if self.has_scheme("http") => Some(80),
+            None => Some(443),
+        }
+    }
+
+    /// Everything after the host.
+    #[must_use]
+    pub fn path_and_query(&self) -> String {
+        match self.query {
+            Some(query) => format!("{}?{query}", self.path),
+            None => self.path.to_owned(),
+        }
     }
 
     /// The host without brackets, and its port.
@@ -153,6 +190,21 @@ mod tests {
     use super::*;
     use proptest::option::of;
     use proptest::prelude::*;
+
+    #[test]
+    fn a_scheme_can_be_written_in_any_case() {
+        assert_eq!(strip_scheme("File:///A?b", "file"), Some("/A?b"));
+        assert_eq!(strip_scheme("/a?file://b", "file"), None);
+        for (text, port) in [
+            ("HTTP://h/a", Some(80)),
+            ("Https://[::1]", Some(443)),
+            ("http://u:1@[::1]:8", Some(8)),
+            ("http://h:65536", None),
+        ] {
+            let url = Url::split(text);
+            assert_eq!((url.is_web(), url.web_port()), (true, port), "{text}");
+        }
+    }
 
     proptest! {
         #[test]

@@ -3,6 +3,7 @@
 
 use crate::images::DISK;
 use crate::{Farm, FarmError, MachineInfo};
+use baton_model::url::Url;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::net::SocketAddr;
@@ -44,7 +45,10 @@ fn has_content(path: &Path, text: &str) -> bool {
 
 /// Returns the host and port of a machine's BMC.
 fn bmc(machine: &MachineInfo) -> Option<String> {
-    let redfish = || Some(machine.redfish.as_ref()?.split_once("://")?.1.to_owned());
+    let redfish = || {
+        let url = Url::split(machine.redfish.as_ref()?);
+        Some([url.host, url.path].concat())
+    };
     machine.ipmi.map(|at| at.to_string()).or_else(redfish)
 }
 

@@ -8,6 +8,7 @@
 use super::reset_type::{ResetSet, ResetType};
 use baton_model::machine::{Health, PowerRead, PowerReading, SystemUuid};
 use baton_model::text::is_printable;
+use baton_model::url::Url;
 use hyper::Uri;
 use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
@@ -183,10 +184,11 @@ pub(super) fn integer(value: &Value) -> Option<u64> {
 /// resource, and the whole resource would be taken for that object.
 #[must_use]
 pub(super) fn link(text: &str) -> Option<Uri> {
-    let path = match text.split_once("://") {
-        Some(("http" | "https", rest)) => rest.find('/').and_then(|at| rest.get(at..))?,
-        Some(_) => return None,
-        None => text,
+    let url = Url::split(text);
+    let path = if url.is_web() {
+        &url.path_and_query()
+    } else {
+        text
     };
     let fits = path.len() <= LINK_BYTES_MAX
         && path.starts_with('/')

@@ -14,6 +14,7 @@ use super::stats::Counters;
 use super::stream::{Connector, Stream};
 use baton_model::machine::BmcError;
 use baton_model::port::machine::LOGIN_WAIT;
+use baton_model::url::Url;
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
@@ -278,29 +279,20 @@ impl Conversation<'_> {
     }
 }
 
-/// Returns an origin in lower case and without the default port of its scheme (RFC 9110 §4.2.3).
-fn normalize_origin(origin: &str) -> String {
-    let origin = origin.to_ascii_lowercase();
-    let usual = if origin.starts_with("http://") {
-        ":80"
-    } else {
-        ":443"
-    };
-    origin.strip_suffix(usual).unwrap_or(&origin).to_owned()
-}
-
 /// Returns the path of `location`, the value of a `Location` header, unless it points to a
 /// different origin than `origin`. That includes another port, to which a Lenovo x3650 M5
 /// redirects: behind a port forward, another BMC would get the credentials.
 fn path_at(origin: &str, location: &str) -> Option<Uri> {
-    let at = match location.find("://") {
-        Some(at) if !location.starts_with('/') => at,
-        _ => return decode::link(location),
-    };
-    let rest = location.get(at + 3..)?;
-    let path = rest.find('/').map(|slash| at + 3 + slash)?;
-    let (place, path) = location.split_at_checked(path)?;
-    (normalize_origin(place) == normalize_origin(origin)).then(|| decode::link(path))?
+    let (own, url) = (Url::split(origin), Url::split(location));
+    // RFC 9110 §4.2.3
+    let is_same_origin = url.prefix.eq_ignore_ascii_case(own.prefix)
+        && url.login.is_none()
+        && url
+            .host_and_port()
+            .0
+            .eq_ignore_ascii_case(own.host_and_port().0)
+        && url.web_port() == own.web_port();
+    (url.prefix.is_empty() || is_same_origin).then(|| decode::link(location))?
 }
 
 #[cfg(test)]
@@ -315,7 +307,7 @@ mod tests {
         for location in [
             "/redfish/v1/Systems/1/",
             "https://bmc.example/redfish/v1/Systems/1/",
-            "https://BMC.example:443/redfish/v1/Systems/1/",
+            "HTTPS://BMC.example:443/redfish/v1/Systems/1/",
         ] {
             let found = path(here, location);
             assert_eq!(
@@ -328,6 +320,7 @@ mod tests {
             "http://bmc.example/a",
             "https://bmc.example.org/a",
             "https://bmc.example:8443/a",
+            "https://bmc.example:x/a",
             "https://user@bmc.example/a",
             "//elsewhere/a",
             "https://bmc.example",

@@ -2,6 +2,7 @@
 //! `resources/manager/virtual_media.py` for the parameters that BMCs require besides the image URL.
 
 use super::decode;
+use baton_model::url::Url;
 use serde_json::{Map, Value};
 
 /// Returns how well a drive suits media of the type `kind` (such as `CD`), where lower is better.
@@ -50,10 +51,11 @@ pub(super) fn insertion(image: &str) -> Map<String, Value> {
 /// Adds a parameter that the BMC's error `message` names as missing. Returns whether one was added.
 pub(super) fn complete(insertion: &mut Map<String, Value>, message: &str) -> bool {
     let image = insertion.get("Image").and_then(Value::as_str);
-    let protocol = match image.and_then(|image| image.split_once("://")) {
-        Some(("https", _)) => "HTTPS",
-        Some(("smb" | "cifs", _)) => "CIFS",
-        Some(("nfs", _)) => "NFS",
+    let scheme = image.and_then(|image| Url::split(image).scheme());
+    let protocol = match scheme.map(str::to_ascii_lowercase).as_deref() {
+        Some("https") => "HTTPS",
+        Some("smb" | "cifs") => "CIFS",
+        Some("nfs") => "NFS",
         _ => "HTTP",
     };
     let account = [("UserName", "none"), ("Password", "none")];

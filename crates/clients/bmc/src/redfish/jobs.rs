@@ -10,6 +10,7 @@ use super::multipart::Form;
 use super::{task, upload};
 use crate::vendor::{Extensions, OemAction};
 use baton_model::machine::{BmcError, CallResponse, Job, Receipt, Task, TaskState};
+use baton_model::url::Url;
 use hyper::{Method, StatusCode, Uri, header};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -110,7 +111,7 @@ impl Conversation<'_> {
     ) -> Result<Start, BmcError> {
         let root = self.required(&self.root_path()?).await?;
         // The BMCs of AMI and HPE Cray EX require the request to name the transfer protocol.
-        let protocol = if address.starts_with("https:") {
+        let protocol = if Url::split(address).has_scheme("https") {
             "HTTPS"
         } else {
             "HTTP"

@@ -4,6 +4,7 @@ use super::ConnectError;
 use super::tls::{TicketSlot, TlsConfigs};
 use super::tls_handshake::{Handshake, Io};
 use baton_model::driver::redfish::RedfishTarget;
+use baton_model::url::Url;
 use rustls::HandshakeKind;
 use rustls::pki_types::{CertificateDer, ServerName};
 use socket2::{SockRef, TcpKeepalive};
@@ -59,30 +60,12 @@ impl<'a> Endpoint<'a> {
     /// Parses the origin of `target`. This returns no error, because the node's `driver_info` was
     /// already validated. At worst, a malformed origin gives a host name that does not resolve.
     pub(super) fn of(target: &'a RedfishTarget) -> Self {
-        let (scheme, authority) = target
-            .origin
-            .split_once("://")
-            .unwrap_or(("https", &target.origin));
-        let tls = scheme != "http";
-        let default_port = if tls { 443 } else { 80 };
-        let (host, port) = match authority.strip_prefix('[') {
-            Some(literal) => {
-                let (host, after) = literal.split_once(']').unwrap_or((literal, ""));
-                (host, after.strip_prefix(':'))
-            }
-            None => match authority.rsplit_once(':') {
-                Some((host, port)) => (host, Some(port)),
-                None => (authority, None),
-            },
-        };
-        let port = port
-            .and_then(|port| port.parse().ok())
-            .unwrap_or(default_port);
+        let (url, (host, port)) = (Url::split(&target.origin), target.host_and_port());
         Self {
-            tls,
+            tls: !url.has_scheme("http"),
             host,
             port,
-            authority,
+            authority: url.host,
         }
     }
 }

@@ -30,6 +30,7 @@ use crate::web::{Download, Web, WebAddress, WebError, refetch};
 use baton_model::ids::glance_id;
 use baton_model::node::ramdisk::BootMethod;
 use baton_model::port::BoxFuture;
+use baton_model::url::strip_scheme;
 use loaders::Esp;
 use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
@@ -122,7 +123,7 @@ impl BootFile {
         if let Some(id) = glance_id(text.trim()) {
             return Ok(Self::Glance(id));
         }
-        match text.trim().strip_prefix("file://") {
+        match strip_scheme(text.trim(), "file") {
             Some(path) if path.starts_with('/') => Ok(Self::File(path.into())),
             Some(_) => Err("a file: address needs an absolute path"),
             None if WebAddress::has_http_scheme(text) => {

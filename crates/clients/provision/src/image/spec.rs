@@ -13,6 +13,7 @@ use crate::web::WebAddress;
 use baton_model::ids::NodeId;
 use baton_model::ids::glance_id;
 use baton_model::json::Json;
+use baton_model::url::strip_scheme;
 use serde_json::{Map, Value};
 use std::fmt;
 use std::path::PathBuf;
@@ -190,26 +191,23 @@ fn read_source(text: &str) -> Result<ImageSource, ImageError> {
         let address = WebAddress::parse(text).map_err(|reason| invalid(KEY, reason))?;
         return Ok(ImageSource::Web(address));
     }
-    let (scheme, rest) = text.split_once("://").unwrap_or_default();
-    match scheme.to_ascii_lowercase().as_str() {
-        "file" => {
-            let path = rest.strip_prefix("localhost").unwrap_or(rest);
-            if !path.starts_with('/') {
-                return Err(invalid(
-                    KEY,
-                    "a file: address needs an absolute path, as in file:///var/lib/ironic/a.qcow2",
-                ));
-            }
-            Ok(ImageSource::File(path.into()))
+    if let Some(rest) = strip_scheme(text, "file") {
+        let path = rest.strip_prefix("localhost").unwrap_or(rest);
+        if !path.starts_with('/') {
+            return Err(invalid(
+                KEY,
+                "a file: address needs an absolute path, as in file:///var/lib/ironic/a.qcow2",
+            ));
         }
-        "swift" => Err(ImageError::Unsupported(
-            "images in the object store (Swift)",
-        )),
-        _ => Err(invalid(
+        return Ok(ImageSource::File(path.into()));
+    }
+    Err(match strip_scheme(text, "swift") {
+        Some(_) => ImageError::Unsupported("images in the object store (Swift)"),
+        None => invalid(
             KEY,
             "it is neither an address with http://, https://, oci:// or file:// nor the id or name of an image in Glance",
-        )),
-    }
+        ),
+    })
 }
 
 fn read_checksum(

@@ -43,6 +43,7 @@ use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
 use baton_model::secret::{Secret, is_same};
 pub use baton_model::timeline::Item;
+use baton_model::url::Url;
 use bytes::Bytes;
 use flate2::read::GzDecoder;
 use hyper::header::{self, HeaderMap, HeaderValue};
@@ -303,8 +304,8 @@ impl Files {
         let peers = self.images.peers.get()?;
         let url = peers.files_url_of_owner(&record, ramdisk).await?;
         // Many builds of iPXE have no TLS.
-        let url = url
-            .starts_with("http://")
+        let url = Url::split(&url)
+            .has_scheme("http")
             .then(|| format!("{url}{}?direct", uri.path()))?;
         let mut response = text("");
         *response.status_mut() = StatusCode::FOUND;

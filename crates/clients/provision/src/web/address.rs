@@ -23,8 +23,7 @@ impl WebAddress {
     /// Whether `text` has the scheme `http` or `https`, even if it is otherwise invalid.
     #[must_use]
     pub fn has_http_scheme(text: &str) -> bool {
-        let scheme = Url::split(text).scheme().unwrap_or_default();
-        scheme.eq_ignore_ascii_case("http") || scheme.eq_ignore_ascii_case("https")
+        Url::split(text).is_web()
     }
 
     /// Parses and validates a URL.
@@ -93,7 +92,7 @@ impl WebAddress {
     }
 
     pub(crate) fn has_tls(&self) -> bool {
-        self.uri().scheme_str() == Some("https")
+        Url::split(&self.0).has_scheme("https")
     }
 
     /// Host and port, as in the header `Host`.

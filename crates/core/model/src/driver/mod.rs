@@ -70,7 +70,7 @@ impl BmcTarget {
     pub fn host(&self) -> Option<&str> {
         match self {
             Self::Ipmi(ipmi) => Some(&*ipmi.address),
-            Self::Redfish(redfish) => Some(Url::split(&redfish.origin).host_and_port().0),
+            Self::Redfish(redfish) => Some(redfish.host_and_port().0),
             Self::Fake => None,
         }
     }

@@ -85,6 +85,14 @@ pub struct RedfishTarget {
 }
 
 impl RedfishTarget {
+    /// The host without brackets, and the port, by default that of the scheme.
+    #[must_use]
+    pub fn host_and_port(&self) -> (&str, u16) {
+        let url = Url::split(&self.origin);
+        // `parse_address` has refused an invalid port.
+        (url.host_and_port().0, url.web_port().unwrap_or_default())
+    }
+
     /// Whether one BMC session can serve both targets, as it does for the systems of a chassis.
     #[must_use]
     pub fn shares_session_with(&self, other: &Self) -> bool {

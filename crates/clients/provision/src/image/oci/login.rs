@@ -8,6 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use baton_model::authority::authors::may_send_pull_secret;
 use baton_model::node::record::NodeRecord;
 use baton_model::secret::Secret;
+use baton_model::url::Url;
 use serde_json::Value;
 use std::path::Path;
 
@@ -75,11 +76,12 @@ pub(super) fn entry<'a>(file: &'a Value, image: &Reference) -> Option<&'a str> {
         .filter_map(|(key, entry)| {
             // Docker writes keys as URLs. The path of such a URL is the version of the registry's
             // API, not a namespace.
-            let (host, namespace) = match key.split_once("://") {
-                Some((_, url)) => (url.split('/').next()?, ""),
-                None => key.split_once('/').unwrap_or((key, "")),
+            let url = Url::split(key);
+            let namespace = match url.scheme() {
+                Some(_) => "",
+                None => url.path.strip_prefix('/').unwrap_or(url.path),
             };
-            let covers = registry_name(host) == registry_name(&image.host)
+            let covers = registry_name(url.host) == registry_name(&image.host)
                 && (namespace.is_empty() || wanted.starts_with(&format!("{namespace}/")));
             let rank = (namespace.len(), *key == *image.host);
             covers.then_some((rank, entry["auth"].as_str()?))
