@@ -37,10 +37,7 @@ pub(crate) fn is_digits(text: &str) -> bool {
 pub(crate) fn prefix(text: &str) -> Option<u8> {
     let text = text.trim_start_matches('/').trim();
     let length = match ip(text) {
-        Some(IpAddr::V4(mask)) => {
-            let ones = mask.to_bits().leading_ones();
-            (ones == mask.to_bits().count_ones()).then_some(u8::try_from(ones).ok()?)
-        }
+        Some(IpAddr::V4(mask)) => ipnet::ipv4_mask_to_prefix(mask).ok(),
         _ => text.parse().ok(),
     };
     length.filter(|length| (1..=128).contains(length))

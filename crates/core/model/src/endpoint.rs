@@ -2,6 +2,7 @@
 
 use crate::driver::BmcTarget;
 use crate::ids::NodeId;
+use crate::inspection::subnet::with_prefix;
 use std::net::IpAddr;
 
 /// Identifies one BMC by a hash of its address and port. Calls for two nodes with the same key are
@@ -113,19 +114,11 @@ impl Endpoint {
             // get the same key.
             .map(|address| address.to_canonical());
         let (name, block) = match address {
-            Some(IpAddr::V4(v4)) => {
-                let kept = keep(u128::from(u32::from(v4)), 32, prefix.v4);
-                (
-                    fnv(FNV_START, &v4.octets()),
-                    fnv(FNV_START, &kept.to_be_bytes()),
-                )
+            Some(address @ IpAddr::V4(v4)) => {
+                (fnv(FNV_START, &v4.octets()), block_of(address, prefix.v4))
             }
-            Some(IpAddr::V6(v6)) => {
-                let kept = keep(u128::from(v6), 128, prefix.v6);
-                (
-                    fnv(FNV_START, &v6.octets()),
-                    fnv(FNV_START, &kept.to_be_bytes()),
-                )
+            Some(address @ IpAddr::V6(v6)) => {
+                (fnv(FNV_START, &v6.octets()), block_of(address, prefix.v6))
             }
             None => {
                 let name = fnv(FNV_START, &host.to_ascii_lowercase());
@@ -140,10 +133,13 @@ impl Endpoint {
     }
 }
 
-/// Keeps the first `prefix` bits of an address that is `width` bits long, and clears the rest.
-const fn keep(bits: u128, width: u32, prefix: u8) -> u128 {
-    let drop = width.saturating_sub(prefix as u32);
-    if drop >= 128 { 0 } else { bits >> drop << drop }
+/// Returns the hash of the first address of the block that `address` is in.
+fn block_of(address: IpAddr, prefix: u8) -> u64 {
+    let first = match with_prefix(address, prefix.into()).network() {
+        IpAddr::V4(v4) => v4.to_bits().into(),
+        IpAddr::V6(v6) => v6.to_bits(),
+    };
+    fnv(FNV_START, &first.to_be_bytes())
 }
 
 /// The offset basis of 64-bit FNV-1a (Fowler, Noll, Vo; RFC 9923). The hash is stable across

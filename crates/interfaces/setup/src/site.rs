@@ -3,6 +3,7 @@
 use crate::files::{self, Readers};
 use crate::layout::{self, Layout};
 use anyhow::{Context as _, bail, ensure};
+use ipnet::Ipv4Net;
 use serde::{Deserialize, Serialize};
 use std::net::Ipv4Addr;
 use std::num::NonZeroU16;
@@ -109,14 +110,11 @@ impl FromStr for Relay {
     fn from_str(text: &str) -> anyhow::Result<Self> {
         let parse = || {
             let (network, dhcp) = text.split_once('=').unwrap_or((text, "proxy"));
-            let (router, prefix) = network.split_once('/')?;
-            let prefix = prefix
-                .parse()
-                .ok()
-                .filter(|bits: &u32| (1..=30).contains(bits))?;
+            let network = network.parse::<Ipv4Net>().ok();
+            let network = network.filter(|network| (1..=30).contains(&network.prefix_len()))?;
             Some(Self {
-                router: router.parse().ok()?,
-                mask: (u32::MAX << (32 - prefix)).into(),
+                router: network.addr(),
+                mask: network.netmask(),
                 dhcp: dhcp.parse().ok().filter(|dhcp| *dhcp != Dhcp::Off)?,
             })
         };

@@ -8,8 +8,8 @@ use crate::rest::{escaped, text};
 use baton_model::ids::NodeId;
 use baton_model::machine::ProvisionError;
 use baton_model::port::network::{Card, Vif};
+use ipnet::IpNet;
 use serde_json::{Value, json};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 impl NeutronClient {
     /// Returns `None` unless the ramdisk has an address that only this data can give it.
@@ -111,20 +111,12 @@ fn addressing(subnet: &Value, address: &str) -> Value {
     let own = own.map(|route| (text(&route["destination"]), &route["nexthop"]));
     let routes = [(anywhere, &subnet["gateway_ip"])].into_iter().chain(own);
     let routes = routes.filter_map(|(cidr, gateway)| {
-        let (network, netmask) = split(cidr)?;
-        Some(json!({"network": network, "netmask": netmask, "gateway": gateway.as_str()?}))
+        let to: IpNet = cidr.parse().ok()?;
+        Some(json!({"network": to.addr(), "netmask": to.netmask(), "gateway": gateway.as_str()?}))
     });
-    let netmask = split(text(&subnet["cidr"])).map(|(_, netmask)| netmask);
+    let netmask = text(&subnet["cidr"])
+        .parse()
+        .ok()
+        .map(|own: IpNet| own.netmask());
     json!({"type": family, "ip_address": address, "netmask": netmask, "routes": routes.collect::<Value>()})
-}
-
-/// Splits `192.0.2.0/24` into `192.0.2.0` and `255.255.255.0`.
-fn split(cidr: &str) -> Option<(IpAddr, IpAddr)> {
-    let (network, bits) = cidr.split_once('/')?;
-    let (network, bits): (IpAddr, u32) = (network.parse().ok()?, bits.parse().ok()?);
-    let netmask = match network {
-        IpAddr::V4(_) => Ipv4Addr::from_bits(!u32::MAX.unbounded_shr(bits)).into(),
-        IpAddr::V6(_) => Ipv6Addr::from_bits(!u128::MAX.unbounded_shr(bits)).into(),
-    };
-    Some((network, netmask))
 }
