@@ -1,6 +1,6 @@
 //! Reads the text files that operators write, with or without a byte order mark.
 
-use baton_model::text::without_byte_order_mark;
+use baton_model::text;
 use std::io;
 use std::path::Path;
 
@@ -18,22 +18,8 @@ pub fn read(path: &Path) -> io::Result<String> {
 /// # Errors
 /// The content is not text.
 pub fn decode(content: &[u8]) -> io::Result<String> {
-    String::from_utf8(unmarked(content)?).map_err(|_| not_text())
-}
-
-/// Like [`decode`], for formats that allow comments in any encoding, such as PEM.
-///
-/// # Errors
-/// The content is invalid UTF-16.
-pub fn unmarked(content: &[u8]) -> io::Result<Vec<u8>> {
-    Ok(without_byte_order_mark(content)
-        .ok_or_else(not_text)?
-        .into())
-}
-
-fn not_text() -> io::Error {
-    let text = "it is neither UTF-8 nor UTF-16 with a byte order mark";
-    io::Error::new(io::ErrorKind::InvalidData, text)
+    let text = text::decode(content).map(Into::into);
+    text.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
 #[cfg(test)]
@@ -60,8 +46,17 @@ mod tests {
                 [1, 2, 3]
             );
         }
-        std::fs::write(&file, b"caf\xe9").unwrap();
-        let error = super::read(file.path()).unwrap_err();
-        assert!(error.to_string().contains("neither UTF-8"), "{error}");
+    }
+
+    #[test]
+    fn only_a_pem_file_can_have_a_comment_in_another_encoding() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let pem = b"\n# caf\xe9\n-----BEGIN CERTIFICATE-----\nAQID\n-----END CERTIFICATE-----\n";
+        std::fs::write(&file, pem).unwrap();
+        assert_eq!(tls::certificates(file.path()).unwrap()[0][..], [1, 2, 3]);
+        assert_eq!(
+            super::read(file.path()).unwrap_err().to_string(),
+            "line 2 is not text in UTF-8: save the file as UTF-8"
+        );
     }
 }

@@ -9,7 +9,7 @@ mod renewal;
 
 pub use renewal::client_certificate;
 
-use crate::text_file;
+use baton_model::text::decode_lossy;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{
     VerifierBuilderError, WantsClientCert, WebPkiServerVerifier, verify_server_name,
@@ -77,8 +77,8 @@ fn file(what: &'static str, path: &Path) -> impl Fn(pem::Error) -> CertificateEr
 }
 
 fn read_pem(path: &Path) -> Result<Vec<u8>, pem::Error> {
-    let content = std::fs::read(path).and_then(|content| text_file::unmarked(&content));
-    content.map_err(pem::Error::Io)
+    let content = std::fs::read(path).map_err(pem::Error::Io)?;
+    Ok(decode_lossy(&content).into_owned().into_bytes())
 }
 
 /// The chain of certificates in a PEM file.

@@ -22,7 +22,6 @@ pub(crate) fn parse(name: &str, text: &str) -> Result<Vec<Line>, Vec<Problem>> {
     let mut section = None;
     // Whether an indented line continues the value of the last assignment.
     let mut is_open = false;
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     // Python ends a line at a lone carriage return too.
     for (number, line) in text.replace("\r\n", "\n").split(['\n', '\r']).enumerate() {
         if problems.len() == PROBLEMS_MAX {

@@ -22,7 +22,7 @@ fn loaded(text: &str) -> Config {
 }
 
 /// An `ironic.conf` as the installers of Metal3, bifrost or kolla-ansible write it.
-const METAL3: &str = "\u{feff}# By a tool\r
+const METAL3: &str = "# By a tool\r
 [DEFAULT]
 auth_strategy = noauth
 debug = True

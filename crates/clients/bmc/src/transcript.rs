@@ -10,6 +10,7 @@ use baton_model::driver::ipmi::{CipherSuite, IpmiTarget};
 use baton_model::driver::redfish::RedfishTarget;
 use baton_model::machine::{BmcError, Discard};
 use baton_model::port::machine::Recording;
+use baton_model::text::decode_lossy;
 use baton_model::transcript::{Exchange, Request, Response, each_text};
 use hyper::header::HeaderValue;
 use hyper::{HeaderMap, Method, StatusCode, Uri};
@@ -137,8 +138,7 @@ impl Recorder {
 
 /// Only a JSON object is kept, because nothing tells what is private in other content.
 fn document(body: &[u8]) -> Value {
-    let text = String::from_utf8_lossy(body);
-    match serde_json::from_str(text.trim_start_matches('\u{feff}')) {
+    match serde_json::from_str(&decode_lossy(body)) {
         Ok(object @ Value::Object(_)) => object,
         _ if body.is_empty() => Value::Null,
         _ => format!("{} bytes that are no JSON object", body.len()).into(),

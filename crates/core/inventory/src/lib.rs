@@ -8,7 +8,6 @@
 mod address;
 mod ansible;
 mod cell;
-mod decode;
 mod delimited;
 mod document;
 mod draft;
@@ -61,22 +60,11 @@ pub fn read_with_repeats(file: &[u8]) -> Result<Inventory, FileError> {
              as CSV",
         )),
         _ => {
-            let decoded = decode::decode(file)?;
+            let text = baton_model::text::decode(file).map_err(|error| {
+                FileError::new(format!("{error} (in Excel, as \"CSV UTF-8\"), or as XLSX"))
+            })?;
             // Programs from DOS end a file with Ctrl-Z.
-            let mut inventory = read_text(decoded.text.trim_end_matches('\u{1a}'))?;
-            let machines = inventory
-                .rows
-                .iter()
-                .filter_map(|row| row.machine.as_ref().ok());
-            let mut passwords = machines.filter_map(|machine| machine.password.as_ref());
-            if decoded.is_guess && passwords.any(|password| !password.expose().is_ascii()) {
-                inventory.warnings.push(
-                    "the file is not UTF-8, so passwords were read as Windows-1252: if that is \
-                     wrong, save it as UTF-8"
-                        .into(),
-                );
-            }
-            Ok(inventory)
+            read_text(text.trim_end_matches('\u{1a}'))
         }
     }
 }

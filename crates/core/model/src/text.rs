@@ -1,6 +1,40 @@
 //! Text from users, machines and other servers: decoded, and made safe for a terminal.
 
+use encoding_rs::UTF_8;
 use std::borrow::Cow;
+
+/// A file is neither UTF-8 nor UTF-16 with a byte order mark. The message quotes nothing of the
+/// file, which can contain passwords.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("line {line} is not text in UTF-8: save the file as UTF-8")]
+pub struct NotText {
+    /// The first line that cannot be read, counted from 1.
+    pub line: usize,
+}
+
+/// Converts a user's file to text. The file is UTF-8, with or without a byte order mark, or UTF-16
+/// with a mark, as PowerShell writes it. No other encoding is guessed, because a wrong guess would
+/// change a password.
+///
+/// # Errors
+/// The file has another encoding, or is not text.
+pub fn decode(file: &[u8]) -> Result<Cow<'_, str>, NotText> {
+    let (text, _, is_malformed) = UTF_8.decode(file);
+    // UTF-16 without a mark can be valid UTF-8, with a NUL beside each ASCII character.
+    let is_wrong = |found| found == '\0' || is_malformed && found == char::REPLACEMENT_CHARACTER;
+    let Some((before, _)) = text.split_once(is_wrong) else {
+        return Ok(text);
+    };
+    let line = before.replace("\r\n", "\n").split(['\n', '\r']).count();
+    Err(NotText { line })
+}
+
+/// Like [`decode`], but replaces what is malformed. This is for the responses of servers, and for
+/// formats whose comments can have any encoding, such as keys and certificates.
+#[must_use]
+pub fn decode_lossy(bytes: &[u8]) -> Cow<'_, str> {
+    UTF_8.decode(bytes).0
+}
 
 /// Removes a byte order mark, and converts the text to UTF-8 if the mark says UTF-16. Editors on
 /// Windows write UTF-8 with a mark, and PowerShell writes UTF-16. Bytes without a mark are returned
@@ -78,16 +112,34 @@ mod tests {
         assert_eq!(one_line("a bcdefghijklmnop", 8), "a bcdefg…");
     }
 
+    #[test]
+    fn another_encoding_is_refused_with_its_line() {
+        for (file, line) in [
+            (&b"caf\xe9"[..], 1),
+            (b"a\r\n\xc3\xa4\r\n\xe4\r\n\xe4", 3),
+            (b"a\r\r\x80", 3),
+            (b"\xef\xbb\xbfa\n\xe4", 2),
+            (b"a\0\n\0b\0", 1),
+            (b"\0a\0\n\0b", 1),
+            (b"\xff\xfea\0\n\0\0\xd8", 2),
+            // UTF-32
+            (b"\xff\xfe\0\0a\0\0\0", 1),
+        ] {
+            assert_eq!(decode(file), Err(NotText { line }), "{file:?}");
+        }
+        assert_eq!(decode_lossy(b"\xef\xbb\xbfcaf\xe9"), "caf\u{fffd}");
+    }
+
     proptest! {
         #[test]
-        fn a_marked_text_is_read_in_each_encoding(text in "[a:ä𝄞\r\n]{0,8}") {
+        fn a_marked_text_is_read_in_each_encoding(text in "[a:ä𝄞\u{fffd}\r\n]{0,8}") {
             let marked = format!("\u{feff}{text}");
             let utf16 = |unit: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(unit).collect::<Vec<u8>>();
             let (little, big) = (utf16(u16::to_le_bytes), utf16(u16::to_be_bytes));
             for bytes in [text.as_bytes(), marked.as_bytes(), &little[..], &big[..]] {
-                prop_assert_eq!(without_byte_order_mark(bytes), Some(text.as_bytes().into()));
+                prop_assert_eq!(decode(bytes), Ok(text.as_str().into()));
             }
-            prop_assert_eq!(without_byte_order_mark(&big[..big.len() - 1]).is_none(), !text.is_empty());
+            prop_assert!(decode(&big[..big.len() - 1]).is_err());
         }
 
         #[test]

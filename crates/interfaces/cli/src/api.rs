@@ -38,11 +38,10 @@ impl ApiArgs {
         } else {
             file
         })?;
-        let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-        serde_json::from_slice(text).map_err(ClientError::because(format!(
-            "{} is not JSON in UTF-8",
-            file.display()
-        )))
+        let name = file.display();
+        let text = baton_model::text::decode(&bytes)
+            .map_err(ClientError::because(format!("could not read {name}")))?;
+        serde_json::from_str(&text).map_err(ClientError::because(format!("{name} is not JSON")))
     }
 
     /// Prints the response. The lines of a stream are printed as they arrive.

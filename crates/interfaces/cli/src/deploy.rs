@@ -10,7 +10,7 @@ use crate::args::selector;
 use baton_admin_types as wire;
 use baton_admin_types::Impact;
 use baton_inventory::user_data;
-use baton_model::text::without_byte_order_mark;
+use baton_model::text::{decode, decode_lossy};
 use clap_complete::engine::ArgValueCompleter;
 use std::fs::File;
 use std::io::{self, IsTerminal as _, Read as _};
@@ -107,7 +107,7 @@ pub struct DeployArgs {
     canary: bool,
 }
 
-/// Returns the content of a small file without its byte order mark. `what` names it in errors.
+/// Returns the content of a small file. `what` names it in errors.
 fn read_file(path: &Path, what: &str) -> Result<Vec<u8>, ClientError> {
     let (name, mut bytes) = (path.display(), Vec::new());
     let limit = FILE_BYTES_MAX as u64 + 1;
@@ -118,16 +118,17 @@ fn read_file(path: &Path, what: &str) -> Result<Vec<u8>, ClientError> {
         let text = format!("{name} has more than {kib} KiB, which is too much for {what}");
         return Err(ClientError::new(text));
     }
-    Ok(without_byte_order_mark(&bytes).unwrap_or_default().into())
+    Ok(bytes)
 }
 
 fn read_user_data(path: &Path) -> Result<String, ClientError> {
-    let text = format!(
-        "{} is not text in UTF-8; user data cannot be compressed",
-        path.display()
-    );
-    let data =
-        String::from_utf8(read_file(path, "user data")?).map_err(|_| ClientError::new(text))?;
+    let bytes = read_file(path, "user data")?;
+    let data = decode(&bytes).map_err(|error| {
+        let name = path.display();
+        ClientError::new(format!(
+            "could not read {name}: {error}; user data cannot be compressed"
+        ))
+    })?;
     if data
         .lines()
         .next()
@@ -138,13 +139,13 @@ fn read_user_data(path: &Path) -> Result<String, ClientError> {
             path.display()
         )));
     }
-    Ok(data)
+    Ok(data.into_owned())
 }
 
 /// Returns the text of a file with public keys. A private key does not leave this process.
 fn read_keys(path: &Path) -> Result<String, ClientError> {
     let name = path.display();
-    let text = String::from_utf8_lossy(&read_file(path, "SSH keys")?).into_owned();
+    let text = decode_lossy(&read_file(path, "SSH keys")?).into_owned();
     if text.contains("PRIVATE KEY") || text.contains("PuTTY-User-Key-File") {
         let text = format!("{name} is a private key; give the public one, usually {name}.pub");
         return Err(ClientError::new(text));

@@ -18,6 +18,7 @@ use super::certificate::{fingerprint, public_key, rsa_bits};
 use super::tls_error::{self, UnsupportedKey};
 use baton_config::tls::{AnyCertificate, SYSTEM_BUNDLES};
 use baton_model::driver::redfish::{CERTIFICATE_KEY, RedfishTarget, TlsMinimum, VerifyCa};
+use baton_model::text::decode_lossy;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{
     ClientSessionStore, Tls12ClientSessionValue, Tls13ClientSessionValue, WebPkiServerVerifier,
@@ -360,10 +361,12 @@ async fn load_file(path: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
     if !metadata.is_file() || metadata.len() > CA_FILE_BYTES_MAX {
         return Err(io::Error::other("not a file of a sensible size"));
     }
-    let text = baton_config::text_file::unmarked(&tokio::fs::read(path).await?)?;
-    Ok(CertificateDer::pem_slice_iter(&text)
-        .filter_map(Result::ok)
-        .collect())
+    let content = tokio::fs::read(path).await?;
+    Ok(
+        CertificateDer::pem_slice_iter(decode_lossy(&content).as_bytes())
+            .filter_map(Result::ok)
+            .collect(),
+    )
 }
 
 /// Accepts a certificate that has a chain to a configured CA, or that is itself among the

@@ -7,6 +7,7 @@ use super::spec::{ChecksumSource, ImageRequest, ImageSource, ImageSpec};
 use super::{Checksum, Images, LISTING_BYTES_MAX, listing};
 use crate::web::WebAddress;
 use baton_model::node::record::NodeRecord;
+use baton_model::text::decode_lossy;
 use serde_json::Value;
 
 /// The names of checksum files, in the order in which they are tried. `*` is the image's name.
@@ -76,7 +77,7 @@ impl Images {
         for name in names.into_iter().chain(fedora_name(file)) {
             if let Ok(address) = WebAddress::parse(&format!("{folder}/{name}"))
                 && let Ok(text) = self.web.read(&address, LISTING_BYTES_MAX).await
-                && let text = listing::decode(&text)
+                && let text = decode_lossy(&text)
                 && let Ok(found) = listing::find(&text, &paths, None)
             {
                 if name.starts_with(&format!("{file}.")) || listing::names_any(&text, &paths) {

@@ -6,6 +6,7 @@ pub use super::oci::fuzz::registry;
 use super::format::{self, Format, ImageType};
 use super::qcow2::{Allocated, Qcow2};
 use super::{facts, listing};
+use baton_model::text::decode_lossy;
 use flate2::{Compression, read::GzEncoder};
 use std::io::{self, Cursor, Read as _};
 
@@ -59,7 +60,7 @@ pub fn disk(content: &[u8]) {
 
 /// A checksum that is found in a file has the length of its algorithm.
 pub fn checksum_file(content: &[u8]) {
-    let (text, paths) = (listing::decode(content), ["/x86/a.raw".to_owned()]);
+    let (text, paths) = (decode_lossy(content), ["/x86/a.raw".to_owned()]);
     if let Ok(found) = listing::find(&text, &paths, None) {
         assert_eq!(found.digits.len(), found.algorithm.digits());
     }

@@ -5,14 +5,8 @@
 //! Fedora CoreOS has JSON instead: the metadata of a stream or of a build.
 
 use super::checksum::{Algorithm, Checksum};
-use baton_model::text::without_byte_order_mark;
+use baton_model::text::decode_lossy;
 use serde_json::Value;
-
-/// Converts the content of a checksum file to text. Invalid characters are replaced, because they
-/// can be in comments or in the names of other files.
-pub(super) fn decode(content: &[u8]) -> String {
-    String::from_utf8_lossy(&without_byte_order_mark(content).unwrap_or_default()).into_owned()
-}
 
 /// Finds an image's checksum in `text`, the content of a checksum file. `paths` are the paths of
 /// the image; there are several if its URL was redirected.
@@ -92,7 +86,7 @@ fn entries<'a>(text: &'a str, json: Option<&'a Value>) -> Vec<(Checksum, &'a str
 /// It has none, or several that could be meant.
 pub fn sha256_in(content: &[u8], path: &str) -> Result<Box<str>, String> {
     let found = find(
-        &decode(content),
+        &decode_lossy(content),
         &[path.to_owned()],
         Some(Algorithm::Sha256),
     )?;
@@ -158,7 +152,7 @@ mod tests {
     #[test]
     fn a_byte_order_mark_does_not_hide_the_first_line() {
         let plain = format!("{}  a.raw\n{}  b.raw\n", "ab".repeat(32), "cd".repeat(32));
-        let marked = decode(format!("\u{feff}{plain}").as_bytes());
+        let marked = decode_lossy(format!("\u{feff}{plain}").as_bytes()).into_owned();
         let [marked, plain] = [marked, plain].map(|text| find(&text, &names(&["a.raw"]), None));
         assert_eq!(marked.unwrap(), plain.unwrap());
     }

@@ -59,6 +59,7 @@ use baton_model::machine::Tenant;
 use baton_model::node::live::Source;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::provision::OnProgress;
+use baton_model::text::decode_lossy;
 use error::invalid;
 use format::ImageType;
 use progress::{Meters, Observer};
@@ -447,7 +448,7 @@ impl Images {
             ChecksumSource::Listed { address, algorithm } => (address, *algorithm),
         };
         let text = self.web.read(address, LISTING_BYTES_MAX).await?;
-        let text = listing::decode(&text);
+        let text = decode_lossy(&text);
         let mut found = listing::find(&text, &[spec.source.path()], algorithm);
         if found.is_err()
             && let ImageSource::Web(image) = &spec.source

@@ -42,8 +42,7 @@ proptest! {
         end in select(&["\n", "\r\n", "\r", "\n\n"][..]),
         title in select(&["", "Our machines, 2026; hall 2\n\n", "Hall: 2\n"][..]),
         quotes in select(&[csv::QuoteStyle::Always, csv::QuoteStyle::Necessary][..]),
-        mark in select(&["", "\u{feff}"][..]),
-        encoding in 0..3,
+        (mark, encoding) in select(&[("", 0), ("\u{feff}", 0), ("\u{feff}", 1), ("\u{feff}", 2)][..]),
     ) {
         let mut writer = csv::WriterBuilder::new().delimiter(separator).quote_style(quotes).from_writer(Vec::new());
         writer.write_record(["BMC", "Password"]).unwrap();

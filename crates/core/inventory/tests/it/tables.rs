@@ -71,10 +71,17 @@ fn other_ways_to_save_a_file_give_the_same_machines() {
 }
 
 #[test]
-fn windows_1252_is_read_with_a_warning_about_passwords() {
-    let file = b"bmc;password\r192.0.2.11;\x80\xe9\r";
-    assert_eq!(rows(file), ["line 2: 192.0.2.11 <€é>"]);
-    assert_has(&warnings(file)[0], "Windows-1252");
+fn no_encoding_is_guessed() {
+    let advice =
+        "is not text in UTF-8: save the file as UTF-8 (in Excel, as \"CSV UTF-8\"), or as XLSX";
+    let windows_1252 = b"bmc;password\r192.0.2.11;\x80\xe9\r";
+    assert_eq!(refusal(windows_1252), format!("line 2 {advice}"));
+    let text = "bmc;password\r192.0.2.11;€é\r";
+    assert_eq!(rows(text), ["line 2: 192.0.2.11 <€é>"]);
+    for unit in [u16::to_le_bytes, u16::to_be_bytes] {
+        let unmarked: Vec<u8> = CLEAN.encode_utf16().flat_map(unit).collect();
+        assert_eq!(refusal(unmarked), format!("line 1 {advice}"));
+    }
 }
 
 #[test]
@@ -183,7 +190,7 @@ fn unclear_headers_are_refused_with_the_remedy() {
         ("n1,192.0.2.1,user,password", "found no header"),
         ("name,bmc\n", "no machines"),
         (" \n", "empty"),
-        ("\x7fELF\0\0\0", "neither XLSX nor text"),
+        ("\x7fELF\0\0\0", "line 1 is not text"),
     ] {
         assert_has(&refusal(file), cause);
     }

@@ -1,6 +1,7 @@
 //! Reads a list of steps from an argument, a file or standard input.
 
 use crate::ClientError;
+use baton_model::text::{decode, decode_lossy};
 use serde_json::Value;
 use std::fs::File;
 use std::io::{self, Read};
@@ -11,8 +12,11 @@ const BYTES_MAX: u64 = 1 << 20;
 
 /// `given` is JSON text, the path of a file, or `-` for standard input.
 pub(super) fn load(given: &str) -> Result<Value, ClientError> {
-    let unmarked = given.trim_start_matches('\u{feff}').trim_start();
-    if unmarked.starts_with(['[', '{']) {
+    // `"$(cat FILE)"` keeps a byte order mark.
+    if decode_lossy(given.as_bytes())
+        .trim_start()
+        .starts_with(['[', '{'])
+    {
         return read(given.as_bytes(), "the list of steps");
     }
     if given == "-" {
@@ -31,8 +35,7 @@ fn read(input: impl Read, source: &str) -> Result<Value, ClientError> {
     if length as u64 > BYTES_MAX {
         return Err(ClientError::new(format!("{source} is larger than 1 MiB")));
     }
-    let text = baton_config::text_file::decode(&bytes);
-    let text = &text.map_err(|_| ClientError::new(format!("{source} is not text")))?;
+    let text = &decode(&bytes).map_err(ClientError::because(format!("could not read {source}")))?;
     let steps = if text.trim_start().starts_with(['[', '{']) {
         serde_json::from_str(text).map_err(ClientError::because(format!("{source} is not JSON")))?
     } else {
@@ -93,7 +96,7 @@ mod tests {
             (b"[step: wait".to_vec(), "is not JSON"),
             (b"- a: b\nc: d".to_vec(), "neither JSON nor YAML at line 2"),
             (br#"{"step": "wait"}"#.to_vec(), "is not a JSON list"),
-            (vec![0x80], "is not text"),
+            (b"[\n\x80".to_vec(), "line 2 is not text in UTF-8"),
             (vec![b' '; 2 << 20], "larger than 1 MiB"),
         ] {
             let error = load_file(&bytes).unwrap_err();

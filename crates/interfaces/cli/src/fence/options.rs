@@ -2,8 +2,9 @@
 //! `name=value` on standard input. `metadata.xml` describes them to Pacemaker.
 
 use crate::ClientError;
+use baton_model::text::decode;
 use clap::{Parser, ValueEnum};
-use std::io::{IsTerminal as _, Read as _, read_to_string, stdin};
+use std::io::{IsTerminal as _, Read as _, stdin};
 use std::path::PathBuf;
 
 /// The name under which the `baton` program is the fence agent.
@@ -53,14 +54,16 @@ impl Options {
         let parsed = if std::env::args_os().len() > 1 || stdin().is_terminal() {
             Self::try_parse()
         } else {
-            let mut input = stdin().take(INPUT_BYTES_MAX);
-            let text = read_to_string(&mut input)
-                .map_err(ClientError::because("could not read standard input"))?;
+            let (mut input, mut bytes) = (stdin().take(INPUT_BYTES_MAX), Vec::new());
+            let unreadable = "could not read standard input";
+            input
+                .read_to_end(&mut bytes)
+                .map_err(ClientError::because(unreadable))?;
             // A truncated name could be that of another machine.
             if input.limit() == 0 {
                 return Err(ClientError::new("standard input is too long"));
             }
-            Self::of_lines(&text)
+            Self::of_lines(&decode(&bytes).map_err(ClientError::because(unreadable))?)
         };
         // clap exits with 2 after an error, which would mean that the machine is off.
         parsed.map_err(|error| match error.exit_code() {
