@@ -135,8 +135,9 @@ impl WebAddress {
 /// Returns the path to which the path `reference` leads from the path `base` (RFC 3986 §5.2). It
 /// has no segments `.` and `..`, which object stores would take literally.
 ///
-/// A signature covers the host, path and query as they were written, and `url` normalizes all three:
-/// for example, it takes `%2e` for a dot and `\` for a slash. So it gets only the paths, escaped.
+/// A signature covers the host, path and query as they were written, and `url` normalizes all
+/// three: for example, it takes `%2e` for a dot and `\` for a slash. So it gets only the paths,
+/// escaped.
 fn resolve(base: &str, reference: &str) -> String {
     let escaped = |path: &str| percent_encode(path.as_bytes(), OPAQUE).to_string();
     let resolved = url::Url::parse(&format!("http://host{}", escaped(base)))

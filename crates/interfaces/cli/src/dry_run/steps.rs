@@ -35,7 +35,8 @@ fn read(input: impl Read, source: &str) -> Result<Value, ClientError> {
     if length as u64 > BYTES_MAX {
         return Err(ClientError::new(format!("{source} is larger than 1 MiB")));
     }
-    let text = &decode(&bytes).map_err(ClientError::because(format!("could not read {source}")))?;
+    let text = &decode(&bytes)
+        .map_err(|error| ClientError::new(format!("could not read {source}: {error}")))?;
     let steps = if text.trim_start().starts_with(['[', '{']) {
         serde_json::from_str(text).map_err(ClientError::because(format!("{source} is not JSON")))?
     } else {
