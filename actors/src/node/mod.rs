@@ -228,7 +228,6 @@ fn context<'a>(
         .then(|| shared.boot_times().usual(record))
         .flatten();
     interface::Context {
-        level: state.level(),
         usual_boot,
         is_owner,
         is_locked_by_other: other_holds,

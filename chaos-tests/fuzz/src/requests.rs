@@ -30,7 +30,7 @@ static SITE: LazyLock<ClusterState> = LazyLock::new(|| {
                 Json::parse(&format!(r#"{{"ipmi_address": "10.0.0.{number}"}}"#)).unwrap();
             Stored::Node(node.into())
         });
-    ClusterState::restore(nodes)
+    ClusterState::restore(nodes.chain([Stored::Level(baton_model::level::LEVEL)]))
 });
 
 /// Gives the input to each parser.

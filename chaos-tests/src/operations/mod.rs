@@ -18,7 +18,7 @@ use baton_flows::{nodes, requests};
 use baton_model::command::Command;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
-use baton_model::level::Feature;
+use baton_model::level::LEVEL;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use serde_json::{Value, json};
@@ -46,14 +46,14 @@ pub(crate) fn call(world: &mut World, line: &str, body: &Value) -> Result<Value,
     body.ok_or_else(|| format!("{line}: {response:?}"))
 }
 
-/// Waits until a new cluster checks preconditions, and creates the baseline.
+/// Waits until a new cluster has the current feature level, and creates the baseline.
 ///
 /// # Errors
 /// The step that has failed.
 pub fn prepare(world: &mut World) -> Result<(), String> {
     wait(world, "the feature level", |world| {
         let mut conductors = world.conductors().into_values();
-        conductors.all(|one| one.state.read().has(Feature::Preconditions))
+        conductors.all(|one| one.state.read().level() == LEVEL)
     })?;
     let args = requests::bios_arguments();
     let step =

@@ -10,6 +10,7 @@ use baton_fleet::backend::Response;
 use baton_fleet::kinds::Action;
 use baton_model::command::{Command, DiscoveredNode};
 use baton_model::ids::WallMs;
+use baton_model::level::LEVEL;
 use baton_model::machine::Call;
 use baton_model::node::edit::Refused;
 use baton_model::node::protection::ProtectionKind;
@@ -62,7 +63,7 @@ impl Snapshot {
         world.checker = None;
         // The node again, with the port that `baton deploy` needs.
         world.state = ClusterState::default();
-        world.commit(Command::RaiseLevel(scenario.level));
+        world.commit(Command::RaiseLevel(LEVEL));
         let mut snapshot = Self {
             world,
             judge: Judge::new(false, Shown::default(), AT_ONCE),

@@ -31,6 +31,7 @@ use baton_model::command::{
 };
 use baton_model::env::Mono;
 use baton_model::ids::{ConductorId, Incarnation, LogIndex, NodeId, RequestId, StartCount, WallMs};
+use baton_model::level::LEVEL;
 use baton_model::machine::{Call, CallResponse, ProvisionCall};
 use baton_model::node::cleanup;
 use baton_model::node::edit::NodeEdit;
@@ -121,7 +122,6 @@ fn context<'a>(
 ) -> Context<'a> {
     let node = state.node(id);
     Context {
-        level: state.level(),
         now,
         wall: WallMs(now.0),
         lease_until: Mono(u64::MAX),
@@ -174,7 +174,7 @@ impl World {
             wake: Mono(0),
             busy_until: Mono(0) + QUIET,
         };
-        world.commit(Command::RaiseLevel(scenario.level));
+        world.commit(Command::RaiseLevel(LEVEL));
         world.commit(Command::NodeCreate(Box::new(node.clone())));
         world.take_over();
         world

@@ -4,7 +4,6 @@ use super::NODE;
 use super::operator::Line;
 use crate::machine::{Durations, Machine};
 use crate::nodes::{self, instance_info};
-use baton_model::level::LEVEL;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState as State;
 use baton_model::node::record::NodeRecord;
@@ -27,7 +26,6 @@ pub struct Scenario {
     pub name: String,
     pub node: NodeRecord,
     pub settings: NodeSettings,
-    pub level: u32,
     pub script: Vec<Line>,
     pub goal: State,
     prepare: fn(&mut Machine),
@@ -49,7 +47,6 @@ impl Scenario {
             name: name.to_owned(),
             node: nodes::redfish(NODE, "192.0.2.1", state),
             settings: nodes::settings(settings, Duration::from_secs(80)),
-            level: LEVEL,
             script: Vec::new(),
             goal,
             prepare: |_| {},

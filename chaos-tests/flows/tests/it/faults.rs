@@ -205,8 +205,8 @@ impl Fault {
             Self::Power(action) => request(power(action, Caller::Operator)),
             Self::PowerButton => world.machine.switch_off_by_hand(),
             Self::ForeignUpdate => {
-                // Below this level, baton does not ask the BMC.
-                if world.state.level() >= 4 {
+                // With a timeout of zero, baton does not ask the BMC.
+                if !world.settings.safeguards.update_timeout.is_zero() {
                     world.machine.begin_foreign_update(false);
                 }
                 return Ok(Promise::Completes);

@@ -85,8 +85,6 @@ fn refusing(scenario: &Scenario, matches: fn(&BmcCommand) -> bool) -> World {
 #[test]
 fn verify_steps_run_by_priority_on_the_interfaces_that_have_them() {
     let both = [("clear_job_queue", 5), ("reset_idrac", 9)];
-    let mut during_upgrade = verify("idrac-redfish", &both[..1]);
-    during_upgrade.level = 3;
     let mut by_default = verify("idrac-redfish", &[]);
     by_default.settings.verifies_clock = false;
     let imported = verify("idrac-redfish", &both).node(|node| {
@@ -102,7 +100,11 @@ fn verify_steps_run_by_priority_on_the_interfaces_that_have_them() {
             &["RestartBmc", "ClearJobQueue"],
             true,
         ),
-        (during_upgrade, &["ClearJobQueue"], false),
+        (
+            verify("idrac-redfish", &both[..1]),
+            &["ClearJobQueue"],
+            true,
+        ),
         (by_default, &[], false),
         (verify("redfish", &both), &[], true),
         (verify("redfish", &both).over_ipmi(), &[], false),

@@ -24,9 +24,9 @@ fn each_invariant_finds_its_planted_bug() {
     };
     let (deploy, undeploy) = (scenarios::deploy(), scenarios::undeploy());
     let firmware = steps::one("firmware.update", "redfish", Flow::Service).expect("a scenario");
-    // From level 4 on, the check of the tasks would hide `ForgetJob`.
+    // The check of the tasks would hide `ForgetJob`.
     let mut unchecked = firmware.clone();
-    unchecked.level = 3;
+    unchecked.settings.safeguards.update_timeout = std::time::Duration::ZERO;
     let always_on = deploy.with_power_off_disabled();
     let service = scenarios::service("service", &["deploy.burnin_cpu"], deploy.goal);
     let rotation = crate::passwords::rotation();

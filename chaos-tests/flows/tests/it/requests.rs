@@ -7,7 +7,7 @@ use crate::steps;
 use baton_flows::machine::{Edge, Event, System};
 use baton_flows::requests::{power, rescue, verb};
 use baton_flows::world::{NODE, Scenario, World};
-use baton_model::command::{Command, DeleteNode, Refusal, Reply};
+use baton_model::command::{Command, DeleteNode, Reply};
 use baton_model::compat::texts::FENCED;
 use baton_model::ids::WallMs;
 use baton_model::machine::Flow;
@@ -212,21 +212,16 @@ fn a_vif_is_detached_from_a_waiting_node_whose_flow_continues() {
 }
 
 #[test]
-fn a_waiting_node_is_deleted_in_maintenance_from_feature_level_3_on() {
-    for level in [2, 3] {
-        let mut scenario = scenarios::deploy();
-        scenario.level = level;
-        let mut world = World::until(&scenario, boots);
-        world.set_maintenance(true);
-        let reply = world.commit(Command::NodeDelete(DeleteNode {
-            node: NODE,
-            available_too: false,
-            precondition: None,
-        }));
-        let is_locked = matches!(reply, Reply::Refused(Refusal::Locked { .. }));
-        assert_eq!(is_locked, level == 2, "{reply:?}");
-        assert_eq!(world.state.node(NODE).is_some(), level == 2);
-    }
+fn a_waiting_node_is_deleted_in_maintenance() {
+    let scenario = scenarios::deploy();
+    let mut world = World::until(&scenario, boots);
+    world.set_maintenance(true);
+    let reply = world.commit(Command::NodeDelete(DeleteNode {
+        node: NODE,
+        available_too: false,
+        precondition: None,
+    }));
+    assert!(world.state.node(NODE).is_none(), "{reply:?}");
 }
 
 #[test]
@@ -255,32 +250,6 @@ fn an_abort_ends_the_ramdisk_and_a_failure_leaves_it_for_diagnosis() {
     }
 }
 
-/// The feature level is the version of the data format that the cluster is allowed to store. At
-/// level 2, a conductor of the previous release must be able to read all stored data and continue a
-/// running flow.
-#[test]
-fn during_an_upgrade_flows_end_as_usual_and_store_nothing_of_feature_level_3() {
-    let all = [scenarios::deployments(), scenarios::early_ends()];
-    // Skip scenarios in which a waiting node must accept a power request.
-    let has_no_power_request = |scenario: &Scenario| {
-        let mut requests = scenario.script.iter().map(|line| &line.request);
-        !requests.any(|request| matches!(request, NodeRequest::Power { .. }))
-    };
-    for mut scenario in all.into_iter().flatten().filter(has_no_power_request) {
-        scenario.level = 2;
-        let mut world = World::new(&scenario);
-        // Turn off the invariant checks. The clean-up after an abort needs level 3, so at level 2
-        // an aborted servicing leaves its ramdisk running.
-        world.checker = None;
-        while let Some(point) = world.next_point() {
-            assert!(!format!("{point:?}").contains("Unfinished"), "{point:?}");
-            world.pass(point);
-        }
-        let state = world.node().provision_state;
-        assert_eq!(state, scenario.goal, "{}", scenario.name);
-    }
-}
-
 #[test]
 fn no_command_follows_a_reset_before_the_bmc_can_have_carried_it_out() {
     let scenario = scenarios::undeploy().over_ipmi().with_power_off_disabled();
@@ -294,32 +263,26 @@ fn no_command_follows_a_reset_before_the_bmc_can_have_carried_it_out() {
 
 #[test]
 fn a_held_service_that_was_switched_off_still_starts_its_instance() {
-    for level in [2, 3] {
-        let steps = ["deploy.burnin_cpu", "deploy.hold"];
-        let mut scenario = scenarios::service("service", &steps, State::Active)
-            .when(
-                State::ServiceHold,
-                power(PowerRequest::Off, Caller::Operator),
-            )
-            .when(State::ServiceHold, verb(Verb::Unhold));
-        scenario.level = level;
-        let mut world = World::new(&scenario);
-        world.ends_in(State::Active);
-        assert_eq!(world.machine.system(world.node()), System::Disk);
-    }
+    let steps = ["deploy.burnin_cpu", "deploy.hold"];
+    let scenario = scenarios::service("service", &steps, State::Active)
+        .when(
+            State::ServiceHold,
+            power(PowerRequest::Off, Caller::Operator),
+        )
+        .when(State::ServiceHold, verb(Verb::Unhold));
+    let mut world = World::new(&scenario);
+    world.ends_in(State::Active);
+    assert_eq!(world.machine.system(world.node()), System::Disk);
 }
 
 #[test]
-fn a_service_whose_lock_was_broken_is_aborted_at_each_feature_level() {
-    for level in [2, 3] {
-        let mut scenario = scenarios::service("service", &["deploy.burnin_cpu"], State::Active);
-        scenario.level = level;
-        let mut world = World::until(&scenario, |world| Ramdisk::of(world.node()).is_some());
-        world.break_lock();
-        assert_eq!(world.node().provision_state, State::ServiceFailed);
-        assert_eq!(world.try_request(verb(Verb::Abort)), Ok(()));
-        world.ends_in(State::Active);
-    }
+fn a_service_whose_lock_was_broken_is_aborted() {
+    let scenario = scenarios::service("service", &["deploy.burnin_cpu"], State::Active);
+    let mut world = World::until(&scenario, |world| Ramdisk::of(world.node()).is_some());
+    world.break_lock();
+    assert_eq!(world.node().provision_state, State::ServiceFailed);
+    assert_eq!(world.try_request(verb(Verb::Abort)), Ok(()));
+    world.ends_in(State::Active);
 }
 
 #[test]

@@ -5,7 +5,6 @@ use crate::relatives::check_children;
 use crate::work::early_end::{Cause, break_lock, end_early, with_all_services};
 use baton_model::command::{Command, EmergencyOff};
 use baton_model::ids::WallMs;
-use baton_model::level::Feature;
 use baton_model::node::flash_guard::relative_flashes;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
@@ -54,10 +53,6 @@ pub fn next_command(
     if node.power_requested_at > off.at || was_ahead && node.power_requested_at != off.seen {
         return Err("the node has a newer request".to_owned());
     }
-    if !state.has(Feature::EmergencyOff) {
-        let level = Feature::EmergencyOff.level();
-        return Err(format!("the cluster is below feature level {level}"));
-    }
     check(state, node)?;
     if let Some(mut command) = break_lock(state, node, REASON) {
         // The checks above hold only for this revision.
@@ -67,7 +62,7 @@ pub fn next_command(
     // Suspended work could resume, and `clean wait` refuses power requests.
     let has_work =
         node.unfinished.suspended.is_some() || node.provision_state == ProvisionState::CleanWait;
-    let environment = with_all_services(state.level());
+    let environment = with_all_services();
     let changes = has_work.then(|| end_early(node, Cause::BrokenLock, REASON, environment));
     Ok(Some(Command::EmergencyOff(EmergencyOff {
         node: node.id,

@@ -15,12 +15,10 @@ use baton_model::command::{NodeChange, Reply};
 use baton_model::env::Mono;
 use baton_model::hardware::Provided;
 use baton_model::ids::{Epoch, RequestId, Revision, Ticket, WallMs};
-use baton_model::level::Feature;
 use baton_model::machine::{
     BmcError, BmcSession, Call, CallResponse, Delivery, ErrorClass, Flow, ProvisionError,
     SensorCounts,
 };
-use baton_model::node::error_info::ErrorInfo;
 use baton_model::node::held::HoldReason;
 use baton_model::node::identity::Identity;
 use baton_model::node::power::{PowerCause, PowerRequest, PowerState};
@@ -45,8 +43,6 @@ pub struct Context<'a> {
     pub now: Mono,
     /// The current wall-clock time, for timestamps.
     pub wall: WallMs,
-    /// The feature level of the cluster.
-    pub level: u32,
     /// When this conductor's right to act on the node expires. No command is sent to the BMC after
     /// that.
     pub lease_until: Mono,
@@ -89,28 +85,13 @@ pub struct Context<'a> {
 }
 
 impl Context<'_> {
-    /// Whether all conductors support `feature`.
-    pub(crate) const fn has(&self, feature: Feature) -> bool {
-        feature.is_in(self.level)
-    }
-
     /// Returns the part of the context that is needed by `end_early`, the function that ends a
     /// provisioning operation prematurely.
     pub(super) const fn environment(&self) -> Environment {
         Environment {
-            level: self.level,
             provided: self.settings.provided,
             off_after_failed_cleaning: self.settings.off_after_failed_cleaning,
             off_after_failed_service: self.settings.off_after_failed_service,
-        }
-    }
-
-    /// The change that sets `last_error`.
-    pub(super) fn error(&self, info: impl Into<ErrorInfo>, text: &str) -> NodeChange {
-        if Feature::MessageKinds.is_in(self.level) {
-            NodeChange::Error((info.into(), text.into()))
-        } else {
-            NodeChange::LastError(Some(text.into()))
         }
     }
 
@@ -124,11 +105,9 @@ impl Context<'_> {
     }
 
     /// Whether the safeguards of power sync are active. They limit how many machines power sync
-    /// powers on or off. They must be configured, and the cluster's feature level must be high
-    /// enough to store a *hold*: a correction of the power state that waits for an operator's
-    /// decision.
+    /// powers on or off.
     pub(super) const fn has_safeguards(&self) -> bool {
-        self.has(Feature::Corrections) && self.settings.safeguards.limit.is_some()
+        self.settings.safeguards.limit.is_some()
     }
 
     /// Whether power sync is allowed to read the machine but must not act on the result. That is
@@ -534,11 +513,9 @@ pub enum LogEvent {
 }
 
 /// What `end_early`, which ends a provisioning operation prematurely, needs to know about the
-/// cluster and the configuration.
+/// configuration.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Environment {
-    /// The feature level of the cluster.
-    pub(crate) level: u32,
     /// What the configuration provides, such as the services that connect machines to networks and
     /// volumes.
     pub(crate) provided: Provided,
@@ -546,11 +523,4 @@ pub(crate) struct Environment {
     pub(crate) off_after_failed_cleaning: bool,
     /// `poweroff_in_servicefail`
     pub(crate) off_after_failed_service: bool,
-}
-
-impl Environment {
-    /// Whether all conductors support `feature`.
-    pub(crate) const fn has(&self, feature: Feature) -> bool {
-        feature.is_in(self.level)
-    }
 }

@@ -551,24 +551,17 @@ pub enum NodeChange {
 }
 
 impl NodeChange {
-    /// Returns the change that makes a log entry require this feature level. Returns `None` for
-    /// level 1, which every cluster has.
-    #[must_use]
-    pub const fn require_level(level: u32) -> Option<Self> {
-        match level {
-            0 | 1 => None,
-            2 => Some(Self::RequireLevel2),
-            _ => Some(Self::RequireLevel(level)),
-        }
+    /// Returns the change that sets `last_error`.
+    pub fn error(info: impl Into<ErrorInfo>, text: &str) -> Self {
+        Self::Error((info.into(), text.into()))
     }
 }
 
 impl Unfinished {
     /// Returns the change that stores `self` in the node. Returns `None` if the node already has
-    /// this value, or if the cluster's feature level `level` is too low.
-    pub fn change(self, node: &NodeRecord, level: u32) -> Option<NodeChange> {
-        let is_stored = Feature::UnfinishedWork.is_in(level) && self != node.unfinished;
-        is_stored.then_some(NodeChange::Unfinished(self))
+    /// this value.
+    pub fn change(self, node: &NodeRecord) -> Option<NodeChange> {
+        (self != node.unfinished).then_some(NodeChange::Unfinished(self))
     }
 }
 

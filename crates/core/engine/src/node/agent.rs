@@ -46,7 +46,7 @@ impl NodeCore {
             return if has_new_data {
                 Err(Refused::locked(node.id, context.host))
             } else {
-                self.free_restored(context, out);
+                self.free_restored(out);
                 Ok(())
             };
         };

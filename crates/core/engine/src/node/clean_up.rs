@@ -132,7 +132,7 @@ impl NodeCore {
             ..node.unfinished
         };
         let mark = NodeChange::InternalInfo(cleanup::marked(&node.driver_internal_info, true));
-        let last = left.change(node, context.level);
+        let last = left.change(node);
         [mark].into_iter().chain(last).collect()
     }
 

@@ -5,14 +5,13 @@
 //! *hold* is a correction that is held back until an operator decides. An *outage* is a time in
 //! which the BMC did not respond.
 
+use super::NodeCore;
 use super::protections::LeakReport;
-use super::{NodeCore, compat};
 use crate::interface::{Context, Effect};
 use crate::work::safety::{self, StartFault};
 use baton_model::command::NodeChange;
 use baton_model::corrections::Limit;
 use baton_model::hardware::PowerDriver;
-use baton_model::level::Feature;
 use baton_model::machine::{Call, Faults};
 use baton_model::node::held::{Held, HoldReason};
 use baton_model::node::power::PowerState;
@@ -27,9 +26,6 @@ impl NodeCore {
         expected: PowerState,
         out: &mut Vec<Effect>,
     ) {
-        if !context.has(Feature::Corrections) {
-            return self.switch(context, &compat::immediate_correction(expected), out);
-        }
         let is_outage = std::mem::take(&mut self.was_unreachable) && expected == PowerState::On;
         let limit = context.settings.safeguards.limit;
         let start = self.start_after_outage(context, is_outage);
@@ -73,7 +69,7 @@ impl NodeCore {
         let awaits_faults = self.faults.is_none() && self.may_have_fault(context);
         let is_known = fault.is_some() || !self.awaits_sensors() && !awaits_faults;
         let updated = Held {
-            allows_tenant: fault.as_ref().is_some_and(|one| one.allows_tenant(context)),
+            allows_tenant: fault.as_ref().is_some_and(|one| !one.is_dangerous),
             fault: fault.map(|fault| fault.text),
             ..held.clone()
         };

@@ -11,7 +11,6 @@ use crate::pool::Priority;
 use baton_model::env::Mono;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::Ticket;
-use baton_model::level::Feature;
 use baton_model::machine::{BmcSession, Call, CallResponse, Coverage, EventRequest, EventSource};
 use baton_model::node::provision::ProvisionState;
 use std::borrow::Cow;
@@ -220,7 +219,6 @@ impl NodeCore {
         let (node, settings) = (&self.record, context.settings);
         (settings.event_streams || settings.event_url.is_some())
             && settings.sync_interval.is_some()
-            && context.has(Feature::BmcEvents)
             && context.is_owner
             && !node.maintenance
             && node.provision_state != ProvisionState::Enroll

@@ -11,7 +11,6 @@ use crate::work::safety::{self, StartFault};
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::hardware::PowerDriver;
-use baton_model::level::Feature;
 use baton_model::machine::{
     BmcError, Call, CallResponse, Health, LogPart, Sensor, SensorCounts, SensorKind, SensorPart,
     SensorReport, SensorSnapshot,
@@ -113,10 +112,6 @@ impl NodeCore {
             sensing.begin(context);
         }
         let mut report = sensing.readings.report();
-        // An older conductor that asks could not decode a leak detector.
-        report
-            .sensors
-            .retain(|one| one.kind != SensorKind::Leak || context.has(Feature::LeakDetectors));
         (report.is_reading, report.log) = (sensing.is_reading(), sensing.log.report.clone());
         if let Some(pause) = pause {
             (report.is_reading, report.problem) = (false, Some(pause.into()));
@@ -234,7 +229,7 @@ impl NodeCore {
     pub(super) fn failed_part_change(&self, context: Context<'_>) -> Option<NodeChange> {
         let node = &self.record;
         let has_failed_part = match (self.periodic_sensors(), node.power_state) {
-            _ if !context.has(Feature::FailedParts) || !context.settings.health => false,
+            _ if !context.settings.health => false,
             (None, _) => false,
             (Some(_), Some(PowerState::On)) => safety::has_only_harmless_faults(self.sensors()),
             (Some(_), _) => node.has_failed_part && node.health() == Some(Health::Critical),
@@ -246,8 +241,8 @@ impl NodeCore {
     /// power sync calls this.
     pub(super) fn log_alarm_change(&self, context: Context<'_>) -> Option<NodeChange> {
         let unread = EventLog::default();
-        let is_wanted = context.settings.health && context.has(Feature::EventLog);
-        let sensing = self.side_reads.sensors.as_ref().filter(|_| is_wanted);
+        let sensing = self.side_reads.sensors.as_ref();
+        let sensing = sensing.filter(|_| context.settings.health);
         let log = sensing.map_or(&unread, |one| &one.log);
         let alarm = log.alarm(self.record.log_alarm.as_deref(), context.wall)?;
         Some(NodeChange::LogAlarm(Box::new(alarm)))

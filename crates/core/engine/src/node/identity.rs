@@ -5,7 +5,6 @@ use super::sync::needs_recovery;
 use super::{NodeCore, Phase};
 use crate::interface::{CallError, Context, Effect};
 use baton_model::command::NodeChange;
-use baton_model::level::Feature;
 use baton_model::machine::{CallResponse, PowerRead, PowerReading, SystemUuid};
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::identity::Identity;
@@ -29,11 +28,11 @@ impl NodeCore {
                     Ok(CallResponse::Power(PowerRead {
                         uuid_error: Some(error),
                         ..
-                    })) if self.needs_proof(context) => Err((*error).into()),
+                    })) if self.needs_proof() => Err((*error).into()),
                     other => other,
                 };
             }
-            Some(Identity::InDoubt(found)) if self.accepts_new_mainboard(context, found) => {
+            Some(Identity::InDoubt(found)) if self.accepts_new_mainboard(found) => {
                 Identity::First(found)
             }
             Some(identity) => identity,
@@ -78,9 +77,8 @@ impl NodeCore {
 
     /// Whether a read counts only if it shows the node's own machine. That holds during a fence,
     /// except for an operator's emergency power-off.
-    fn needs_proof(&self, context: Context<'_>) -> bool {
-        let is_emergency = self.has_emergency_request() && context.has(Feature::FenceCaller);
-        self.record.is_protected_by(Kind::Fence) && !is_emergency
+    fn needs_proof(&self) -> bool {
+        self.record.is_protected_by(Kind::Fence) && !self.has_emergency_request()
     }
 
     fn has_emergency_request(&self) -> bool {
@@ -93,27 +91,24 @@ impl NodeCore {
     pub fn needs_uuid(&self) -> bool {
         let is_first_read = matches!(&self.phase, Phase::InitialRead { waiting, .. }
             if matches!(waiting.request, NodeRequest::Power { caller: Caller::Emergency, .. }));
-        self.record.is_protected_by(Kind::Fence) && !is_first_read && !self.has_emergency_request()
+        self.needs_proof() && !is_first_read
     }
 
     /// Whether an unknown UUID is learned: after a repair, or for a request.
-    fn accepts_new_mainboard(&self, context: Context<'_>, found: SystemUuid) -> bool {
+    fn accepts_new_mainboard(&self, found: SystemUuid) -> bool {
         let node = &self.record;
         let is_accepted = self.identity.as_deref() == Some(&Identity::First(found));
         let is_repaired = node.may_have_new_mainboard || needs_recovery(node);
-        (is_accepted || self.is_requested() || is_repaired) && !self.needs_proof(context)
+        (is_accepted || self.is_requested() || is_repaired) && !self.needs_proof()
     }
 
     /// Proposes what the last read changes. Returns whether anything was proposed.
-    pub(super) fn store_identity(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
+    pub(super) fn store_identity(&mut self, out: &mut Vec<Effect>) -> bool {
         let (node, read) = (&self.record, self.identity.clone());
         // No later read may accept the UUID again, so it stays until it is stored.
         self.identity
             .take_if(|one| !matches!(**one, Identity::First(_)));
-        let (edit, uuid) = match read
-            .filter(|_| context.has(Feature::Protections))
-            .as_deref()
-        {
+        let (edit, uuid) = match read.as_deref() {
             Some(Identity::Own(found) | Identity::First(found)) => (
                 node.has_other_machine()
                     .then_some(NodeEdit::Lift(Kind::Identity)),

@@ -8,7 +8,6 @@ use baton_model::driver::BmcTarget;
 use baton_model::endpoint::BmcKey;
 use baton_model::env::Mono;
 use baton_model::ids::{Ticket, WallMs};
-use baton_model::level::Feature;
 use baton_model::machine::{BmcError, BmcSession, CallResponse};
 use baton_model::node::jobs;
 use baton_model::node::login_purpose::Purpose;
@@ -178,13 +177,11 @@ impl NodeCore {
 
     /// Counts a refused login of the console. Other calls go on: it can have its own credentials.
     pub(super) fn on_console_refused(&mut self, context: Context<'_>, reason: &str) {
-        if context.has(Feature::Logins) {
-            let mut report = self.logins();
-            report.count(context.wall, reason);
-            self.set_logins(report);
-            let session = self.contact.last_session();
-            self.login_retries.get_or_insert_default().console = Some((context.wall, session));
-        }
+        let mut report = self.logins();
+        report.count(context.wall, reason);
+        self.set_logins(report);
+        let session = self.contact.last_session();
+        self.login_retries.get_or_insert_default().console = Some((context.wall, session));
     }
 
     /// Whether a successful call resets the budget. It does not if it has used a BMC session that

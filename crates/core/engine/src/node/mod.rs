@@ -15,7 +15,6 @@
 mod agent;
 mod check;
 mod clean_up;
-mod compat;
 mod correct;
 mod events;
 mod health;

@@ -137,7 +137,7 @@ impl NodeCore {
             // The Raft state machine has refused the node's queued power change because it breaks a
             // rule, so cancel the change. Retries would block the rack's power-on queue for as long
             // as the rule applies.
-            return self.cancel_turn(context, &refused.text, out);
+            return self.cancel_turn(&refused.text, out);
         }
         if let AfterCommit::FinishWork(work) = &then {
             out.extend(work.response_effect());

@@ -6,10 +6,8 @@ use crate::interface::{Context, Effect};
 use crate::work::{Work, WorkEvent, safety};
 use baton_model::command::NodeChange;
 use baton_model::hardware::PowerDriver;
-use baton_model::level::Feature;
 use baton_model::machine::{Call, Sensor};
 use baton_model::node::edit::NodeEdit;
-use baton_model::node::held::HoldReason;
 use baton_model::node::power::{Caller, PowerCause, PowerRequest, PowerState};
 use baton_model::node::protection::ProtectionKind::{Leak, Restore};
 use baton_model::node::queued::Queued;
@@ -27,8 +25,7 @@ impl NodeCore {
     /// Whether the machine is read only to keep it off, because ordinary power sync does not apply.
     pub(super) fn is_only_kept_off(&self, context: Context<'_>) -> bool {
         let node = &self.record;
-        context.has(Feature::Protections) && node.must_stay_off()
-            || context.keeps_stopped(node) && !node.wants_power_sync()
+        node.must_stay_off() || context.keeps_stopped(node) && !node.wants_power_sync()
     }
 
     /// Returns the change that switches a running machine off, if a fence, a lockout or an
@@ -76,7 +73,6 @@ impl NodeCore {
         if matches!(&self.phase, Phase::Working(work) if work.is_paused())
             && self.due <= context.now
             && context.settings.sync_interval.is_some()
-            && context.has(Feature::Protections)
             && self.record.must_stay_off()
             && PowerDriver::of(&self.record).has_bmc()
         {
@@ -96,24 +92,13 @@ impl NodeCore {
         }
     }
 
-    /// Whether the first read after a restore has to wait for the new cluster's feature level.
-    /// Below it, a machine that is on would count as free.
-    pub(super) fn awaits_protections(&self, context: Context<'_>) -> bool {
-        let held = self.record.held.as_ref();
-        !context.has(Feature::Protections)
-            && held.is_some_and(|held| {
-                held.reason == HoldReason::Restore && held.expected == PowerState::On
-            })
-    }
-
     /// Ends the hold of a restored node after a heartbeat with the token of the backup. That agent
     /// has run since before the backup, so no system was started meanwhile.
-    pub(super) fn free_restored(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
+    pub(super) fn free_restored(&mut self, out: &mut Vec<Effect>) {
         let node = &self.record;
         if matches!(self.phase, Phase::Idle)
             && node.is_protected_by(Restore)
             && !node.has_instance()
-            && context.has(Feature::Protections)
         {
             self.propose_if_unchanged(vec![NodeChange::Edit(NodeEdit::Lift(Restore))], out);
         }
@@ -134,7 +119,6 @@ impl NodeCore {
             && is_by_sync
             // Otherwise power sync itself has switched the machine off.
             && old.target_power_state != Some(PowerState::Off)
-            && context.has(Feature::Protections)
             && self.may_have_fault(context)
             // IPMI has no leak detectors.
             && PowerDriver::of(node) == PowerDriver::Redfish
@@ -155,18 +139,16 @@ impl NodeCore {
     }
 
     /// Proposes what the latest report on leaks changes. Returns whether anything was proposed.
-    pub(super) fn store_leak(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
+    pub(super) fn store_leak(&mut self, out: &mut Vec<Effect>) -> bool {
         let Some(report) = self.leak.as_deref() else {
             return false;
         };
         let node = &self.record;
         let changes = match (report, node.is_protected_by(Leak)) {
             (LeakReport::Wet(leak), false) => {
-                Vec::from_iter(safety::protect_leaking(context, leak.clone()))
+                vec![safety::protect_leaking(leak.clone())]
             }
-            (LeakReport::Dry, is_protected)
-                if (is_protected || node.ignores_leak) && context.has(Feature::Protections) =>
-            {
+            (LeakReport::Dry, is_protected) if is_protected || node.ignores_leak => {
                 // The machine stays off until an operator resumes its correction.
                 let hold = node.held.clone().map(NodeChange::Hold);
                 let lift = NodeChange::Edit(NodeEdit::Lift(Leak));

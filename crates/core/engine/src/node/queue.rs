@@ -2,7 +2,6 @@
 //! comes first.
 
 use super::lock::purpose_of;
-use super::suspend::suspends;
 use super::{AfterCommit, NodeCore, Phase, QUEUE_MAX};
 use crate::interface::{CallerId, Context, Effect, LogEvent};
 use crate::work::{Work, WorkEvent};
@@ -132,13 +131,6 @@ impl NodeCore {
         for waiting in &mut self.queue {
             waiting.retries_login = false;
         }
-    }
-
-    /// Whether a queued request needs the running work to release the lock. This applies to work in
-    /// a waiting provision state, such as `clean wait`.
-    pub(super) fn is_lock_wanted(&self, context: Context<'_>) -> bool {
-        let mut queued = self.queue.iter();
-        queued.any(|waiting| suspends(&waiting.request, context.level))
     }
 
     /// Whether the lock is held for an emergency power-off, or for a hard power-off that has an

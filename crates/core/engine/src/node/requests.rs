@@ -5,17 +5,14 @@
 
 use super::login::LoginStatus;
 use super::queue::QueuedRequest;
-use super::suspend::suspends;
-use super::{AfterCommit, NodeCore, Phase, check_request, compat};
+use super::{AfterCommit, NodeCore, Phase, check_request};
 use crate::interface::{CallerId, Context, Effect};
 use crate::pool::Priority;
 use crate::work::{self, NodeView, Rules, WorkKind, early_end};
 use baton_model::command::NodeChange;
-use baton_model::compat::texts;
 use baton_model::deadlines;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::{ConductorId, Epoch, Incarnation, IntentId, RequestId};
-use baton_model::level::Feature;
 use baton_model::machine::Call;
 use baton_model::node::edit::Refused;
 use baton_model::node::intent::{BmcWrite, Intent, IntentKind};
@@ -61,14 +58,7 @@ impl NodeCore {
                 ));
             }
             NodeRequest::Inspect => {
-                let mut live = self.live(context.now);
-                // An older conductor that asks could not decode this.
-                live.boot_problem
-                    .take_if(|_| !context.has(Feature::LiveProblems));
-                if !context.has(Feature::Qualification) {
-                    live.events_received = 0;
-                }
-                let response = Ok(NodeResponse::Live(live));
+                let response = Ok(NodeResponse::Live(self.live(context.now)));
                 out.push(Effect::Respond { caller, response });
             }
             NodeRequest::SyncNow => {
@@ -105,7 +95,8 @@ impl NodeCore {
             NodeRequest::Heartbeat(heartbeat) => {
                 self.on_heartbeat(context, caller, &heartbeat, out)
             }
-            NodeRequest::Seen(text) => self.on_observed(context, caller, texts::entry(&text), out),
+            // No supported version sends this.
+            NodeRequest::Seen(text) => self.on_observed(context, caller, Entry::plain(text), out),
             NodeRequest::Observed(entry) => self.on_observed(context, caller, entry, out),
             NodeRequest::Power { .. }
             | NodeRequest::PacedPower(_)
@@ -120,13 +111,8 @@ impl NodeCore {
                     // The new owner can handle the request only when the lock is free. So if this
                     // conductor's work is in a waiting state such as `clean wait`, suspend the
                     // work, which releases the lock.
-                    let is_resumed = context.has(Feature::UnfinishedWork)
-                        || !compat::is_deferred_abort(&self.record, &request);
-                    if suspends(&request, context.level)
-                        && is_resumed
-                        && self.check(context, &request).is_ok()
-                    {
-                        self.suspend(context, out);
+                    if self.check(context, &request).is_ok() {
+                        self.suspend(out);
                     }
                     out.push(Effect::refuse(caller, NodeError::NotOwner(None)));
                 } else if let Err(refused) = self.check(context, &request) {
@@ -218,7 +204,6 @@ impl NodeCore {
         let rules = Rules {
             allows_unmanaged: context.settings.inspection.allows_unmanaged,
             parent: context.parent,
-            has_old_api: !context.has(Feature::StaleStopCheck),
             wait_step_max: Some(context.settings.limits.wait_step_seconds),
             provided: context.settings.provided,
         };

@@ -4,7 +4,6 @@ use super::{NodeCore, Phase};
 use crate::interface::{CallError, Context, Effect, LogEvent};
 use crate::work::WorkEvent;
 use baton_model::ids::Ticket;
-use baton_model::level::Feature;
 use baton_model::machine::{BmcError, CallResponse};
 use baton_model::node::logins::RequiredChange;
 use baton_model::node::power::PowerState;
@@ -82,7 +81,7 @@ impl NodeCore {
                 self.rtt = Some(rtt);
                 self.contact.record_read(context, read);
                 self.set_health(read.health);
-                let is_new = read.layout.0 != self.record.layout && context.has(Feature::Layouts);
+                let is_new = read.layout.0 != self.record.layout;
                 self.new_layout = read.layout.0.as_ref().filter(|_| is_new).cloned();
                 self.allow_event_call(context);
                 self.bmc_error = None;

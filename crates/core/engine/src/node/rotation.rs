@@ -16,7 +16,6 @@ use crate::pool::Priority;
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::ids::Ticket;
-use baton_model::level::Feature;
 use baton_model::machine::{BmcError, Call, CallResponse, PowerRead, PowerReading};
 use baton_model::node::logins::{LoginReport, RequiredChange, Stage, age};
 use baton_model::node::provision::ProvisionState::{Enroll, Verifying};
@@ -141,20 +140,17 @@ impl NodeCore {
         mut result: Result<CallResponse, CallError>,
         out: &mut Vec<Effect>,
     ) -> Option<Result<CallResponse, CallError>> {
-        if !context.has(Feature::Logins) {
-            return Some(result);
-        }
         let is_current = ticket > self.rotation.outdated;
         let is_repeated = match &result {
             Ok(response) if is_current && response.proves_login() => {
                 if self.resets_budget(context, response) {
-                    self.on_login_accepted(context, false, out);
+                    self.on_login_accepted(false, out);
                 }
                 false
             }
             Err(CallError::Bmc(BmcError::PasswordChangeRequired { session, .. })) => {
                 if is_current {
-                    self.on_login_accepted(context, true, out);
+                    self.on_login_accepted(true, out);
                 }
                 // To change the password, baton needs no more than this login.
                 if matches!(&self.phase, Phase::Working(work) if work.logs_in(ticket)) {
@@ -207,7 +203,7 @@ impl NodeCore {
     }
 
     /// Records that the BMC has accepted the password in use.
-    fn on_login_accepted(&mut self, context: Context<'_>, is_expired: bool, out: &mut Vec<Effect>) {
+    fn on_login_accepted(&mut self, is_expired: bool, out: &mut Vec<Effect>) {
         (self.login_retries, self.rotation.has_worked) = (None, Some(true));
         if self.record.logins.is_none() && self.rotation.report.is_none() && !is_expired {
             return;
@@ -215,7 +211,6 @@ impl NodeCore {
         let mut report = self.logins();
         let is_unverified = matches!(self.record.provision_state, Enroll | Verifying);
         report.required_change = match report.required_change {
-            _ if !context.has(Feature::RequiredPasswordChange) => None,
             _ if is_expired => Some(RequiredChange::Pending),
             Some(_) if is_unverified => Some(RequiredChange::Done),
             _ => None,

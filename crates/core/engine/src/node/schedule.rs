@@ -79,7 +79,7 @@ impl NodeCore {
             Phase::Working(_) => {
                 let repairs =
                     context.is_owner && self.repair_due().is_some_and(|at| at <= context.now);
-                if (repairs || self.is_lock_wanted(context)) && self.suspend(context, out)
+                if (repairs || !self.queue.is_empty()) && self.suspend(out)
                     || self.replace_soft_request(context, out)
                 {
                     return;

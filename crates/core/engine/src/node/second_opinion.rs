@@ -15,7 +15,6 @@ use crate::work::{RETRY_AFTER, can_be_handed_over};
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::ids::Ticket;
-use baton_model::level::Feature;
 use baton_model::machine::{BmcError, Call, CallResponse};
 use baton_model::node::detour::Detour;
 use baton_model::port::node::ProbeResult;
@@ -125,10 +124,9 @@ impl NodeCore {
         }
         // Ignore failed calls about sensors and events: some BMCs are slow only with those.
         let is_optional = self.side_reads.is_sensor_call(ticket) || self.is_event_call(ticket);
-        let counts = context.has(Feature::Detours) && !is_optional;
         match result {
             Err(CallError::Bmc(BmcError::Silent { .. } | BmcError::Unreachable { .. }))
-                if counts =>
+                if !is_optional =>
             {
                 let outage = self.outage.get_or_insert_default();
                 outage.failed(is_own, context.now - rtt);

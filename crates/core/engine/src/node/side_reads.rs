@@ -28,7 +28,6 @@ use baton_model::driver::redfish::RedfishTarget;
 use baton_model::env::Mono;
 use baton_model::hardware::{BiosInterface, PowerDriver, bmc_target};
 use baton_model::ids::Ticket;
-use baton_model::level::Feature;
 use baton_model::machine::{
     BiosRegistry, BmcCommand, BootState, Call, CallResponse, Findings, Health, PowerReading,
 };
@@ -311,14 +310,13 @@ impl NodeCore {
     /// Proposes the buffered results, or else reads the registry if that is due. Runs when the core
     /// is idle. Returns whether anything was proposed.
     pub(super) fn store_side_reads(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
-        if self.store_leak(context, out) || self.store_identity(context, out) {
+        if self.store_leak(out) || self.store_identity(out) {
             return true;
         }
         let (node, reads) = (&self.record, &mut self.side_reads);
         let boot_state = reads.boot_state.take();
         let mut changes = Vec::from_iter(boot_state.and_then(|state| boot::change(node, state)));
-        let detectors = self.contact.detectors.change(node);
-        changes.extend(detectors.filter(|_| context.has(Feature::KnownDetectors)));
+        changes.extend(self.contact.detectors.change(node));
         if let Some(found) = reads.firmware.take() {
             changes.extend(bios::findings(node, *found));
         }
@@ -329,7 +327,7 @@ impl NodeCore {
             self.propose(None, changes, AfterCommit::Idle, out);
             return true;
         }
-        if reads.registry_due <= context.now && context.has(Feature::BiosRegistry) {
+        if reads.registry_due <= context.now {
             reads.registry_due = NEVER;
             self.start_side_read(None, Call::ReadBiosRegistry, out);
         }

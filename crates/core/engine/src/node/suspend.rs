@@ -11,7 +11,6 @@ use crate::work::WORK_LIMIT;
 use crate::work::early_end::{Cause, end_early};
 use crate::work::steps;
 use baton_model::command::{NodeChange, by};
-use baton_model::level::Feature;
 use baton_model::machine::Flow;
 use baton_model::node::intent::IntentKind;
 use baton_model::node::power::{PowerCause, PowerState};
@@ -19,14 +18,6 @@ use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::unfinished::{Suspended, Unfinished};
-use baton_model::port::node::NodeRequest;
-
-/// Whether waiting work releases its lock for this request.
-pub(super) const fn suspends(request: &NodeRequest, level: u32) -> bool {
-    // Every verb that a waiting state allows ends the work, so a provision request leaves no
-    // suspension to store.
-    Feature::UnfinishedWork.is_in(level) || matches!(request, NodeRequest::Provision { .. })
-}
 
 /// Returns the provision verb that starts the operation to which this waiting state belongs. The
 /// verb names the purpose of the lock.
@@ -43,7 +34,7 @@ const fn verb_of(state: ProvisionState) -> Option<Verb> {
 
 impl NodeCore {
     /// Releases the lock of waiting work. Returns `false` if the node has no waiting work.
-    pub(super) fn suspend(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
+    pub(super) fn suspend(&mut self, out: &mut Vec<Effect>) -> bool {
         let node = &self.record;
         let intent = match &self.phase {
             Phase::Working(work) if node.waits_with_lock() && !work.is_ending() => work.intent,
@@ -53,7 +44,7 @@ impl NodeCore {
             suspended: Some(Suspended::Resume),
             ..node.unfinished
         };
-        let mut changes = Vec::from_iter(left.change(node, context.level));
+        let mut changes = Vec::from_iter(left.change(node));
         changes.extend(self.contact.fenced_change(node));
         changes.push(NodeChange::CloseIntent(intent));
         self.propose(None, changes, AfterCommit::Idle, out);
@@ -69,7 +60,7 @@ impl NodeCore {
             return false;
         };
         let expect = Some(node.revision);
-        // Below feature level 3 the record cannot store a suspension. Then the only sign of
+        // A record that was written below feature level 3 stores no suspension. Its only sign of
         // suspended work is that an abort is pending on the running step.
         let is_to_end = || {
             Flow::of(node.provision_state).is_some_and(|flow| steps::is_abort_pending(node, flow))
@@ -100,7 +91,7 @@ impl NodeCore {
         };
         let kind = IntentKind::Provision { verb };
         let mut changes = vec![self.intent(context, kind, WORK_LIMIT, None, None)];
-        changes.extend(left.change(node, context.level));
+        changes.extend(left.change(node));
         if Ramdisk::of(node).is_none() {
             // A power request has revoked the agent's token, so the ramdisk has to be booted again.
             changes.push(by(Verb::Resume));

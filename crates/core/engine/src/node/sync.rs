@@ -63,10 +63,6 @@ impl NodeCore {
     /// Starts the scheduled read for power sync or recovery, if the node needs one.
     pub(super) fn scheduled_read(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
         self.end_extra_reads(context.now);
-        if self.awaits_protections(context) {
-            self.due = context.now + RETRY_AFTER;
-            return;
-        }
         let purpose = if self.record.has_other_machine() {
             self.start_side_read(None, Call::ReadPower, out);
             None
@@ -410,7 +406,7 @@ impl NodeCore {
         }));
         let mut changes = vec![
             context.power(actual, PowerCause::Sync),
-            context.error(info, &reason),
+            NodeChange::error(info, &reason),
             NodeChange::EnterMaintenance {
                 fault: Fault::Power,
                 reason,

@@ -33,7 +33,7 @@ impl NodeCore {
             IntentKind::Power { .. } | IntentKind::Command(_) | IntentKind::Password(_) => false,
         };
         let mut changes = vec![NodeChange::ClaimIntent(intent.id)];
-        changes.extend(left.change(node, context.level));
+        changes.extend(left.change(node));
         self.propose(Some(node.revision), changes, AfterCommit::Resume, out);
     }
 }

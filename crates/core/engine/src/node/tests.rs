@@ -26,6 +26,7 @@ mod inspection;
 mod job_lists;
 mod jobs;
 mod offers;
+mod old_work;
 mod passing_faults;
 mod patience;
 mod possible_stop;
@@ -51,6 +52,7 @@ use baton_model::command::{
 };
 use baton_model::ids::{ConductorId, Incarnation, LogIndex, NodeId, RequestId, StartCount};
 use baton_model::json::Json;
+use baton_model::level::LEVEL;
 use baton_model::machine::{
     BmcCommand, BmcError, BmcModel, BmcSession, BootState, Call, Controller, Findings,
     FirmwareInventory, Inventory, ListedTask, PowerAction, PowerRead, PowerReading, Receipt, Task,
@@ -196,6 +198,12 @@ impl World {
     }
 
     fn new(edit: impl FnOnce(&mut NodeRecord)) -> Self {
+        Self::upgraded(LEVEL, edit, Vec::new())
+    }
+
+    /// Returns a cluster at the current feature level whose node was created, and got `changes`,
+    /// while the cluster had `level`.
+    fn upgraded(level: u32, edit: impl FnOnce(&mut NodeRecord), changes: Vec<NodeChange>) -> Self {
         let mut record = NodeRecord::new(NODE, "ipmi".into(), WallMs(0));
         record.interfaces.power = "ipmitool".into();
         record.interfaces.deploy = "direct".into();
@@ -207,7 +215,6 @@ impl World {
             ..NodeSettings::default()
         };
         let context = Context {
-            level: baton_model::level::FIRST,
             now: Mono(0),
             wall: WallMs(0),
             lease_until: Mono(u64::MAX),
@@ -283,6 +290,7 @@ impl World {
             probes: 0,
             usual_boot: None,
         };
+        world.commit(Command::RaiseLevel(level));
         for (session, host) in [(ME, "one"), (OTHER, "two")] {
             world.commit(Command::ConductorUp(ConductorUp {
                 session,
@@ -299,6 +307,11 @@ impl World {
             }));
         }
         world.commit(Command::NodeCreate(Box::new(record)));
+        if !changes.is_empty() {
+            let reply = world.commit_changes(changes);
+            assert!(matches!(reply, Reply::Done { .. }), "{reply:?}");
+        }
+        world.commit(Command::RaiseLevel(LEVEL));
         world.rebuild();
         world
     }
@@ -312,7 +325,6 @@ impl World {
 
     fn context(&self) -> Context<'static> {
         Context {
-            level: self.state.level(),
             now: self.now,
             wall: WallMs(self.now.0),
             lease_until: self.lease_until,
@@ -400,14 +412,26 @@ impl World {
 
     /// Commits changes as the node's conductor, bypassing the core.
     fn act(&mut self, changes: Vec<NodeChange>) {
+        self.commit_changes(changes);
+        self.deliver_record();
+    }
+
+    /// Removes the kind of `last_error`, which is not stored below feature level 4.
+    fn forget_error_kind(&mut self) {
+        let mut record = self.record().clone();
+        assert!(record.last_error_info.take().is_some());
+        self.store(Stored::Node(Arc::new(record)));
+        self.rebuild();
+    }
+
+    fn commit_changes(&mut self, changes: Vec<NodeChange>) -> Reply {
         let epoch = self.record().epoch;
         self.commit(Command::NodeAct(ActOnNode {
             node: NODE,
             fence: FencingToken { session: ME, epoch },
             expect: None,
             changes,
-        }));
-        self.deliver_record();
+        }))
     }
 
     fn error(&self) -> Option<&str> {

@@ -8,7 +8,6 @@ use crate::work;
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::hardware::PowerDriver;
-use baton_model::level::Feature;
 use baton_model::node::error_info::ErrorKind;
 use baton_model::node::power::{Caller, PowerState};
 use baton_model::node::queued::{QueueStatus, Queued};
@@ -34,8 +33,7 @@ impl NodeCore {
             }
             _ => return None,
         };
-        let is_paced = context.has(Feature::PacedPower)
-            && request.target() == PowerState::On
+        let is_paced = request.target() == PowerState::On
             && PowerDriver::of(node).has_bmc()
             // A request from a child node to its parent is not queued: the child has already waited
             // for its own turn.
@@ -105,7 +103,7 @@ impl NodeCore {
                 caller,
             };
             if let Err(refused) = self.check(context, &request) {
-                self.cancel_turn(context, &refused.text, out);
+                self.cancel_turn(&refused.text, out);
                 return true;
             }
         }
@@ -114,15 +112,15 @@ impl NodeCore {
     }
 
     /// Removes a queued change that is no longer allowed, and stores the reason in `last_error`.
-    pub(super) fn cancel_turn(&mut self, context: Context<'_>, cause: &str, out: &mut Vec<Effect>) {
+    pub(super) fn cancel_turn(&mut self, cause: &str, out: &mut Vec<Effect>) {
         let error = self.record.queued.as_ref().map(|one| one.failure(cause));
         let mut changes = vec![NodeChange::Queue(None)];
-        changes.extend(error.map(|error| context.error(ErrorKind::Power, &error)));
+        changes.extend(error.map(|error| NodeChange::error(ErrorKind::Power, &error)));
         self.propose_if_unchanged(changes, out);
     }
 
     /// Takes the node's lock and begins a power change for which no caller awaits a response.
-    pub(super) fn switch(&mut self, context: Context<'_>, change: &Queued, out: &mut Vec<Effect>) {
+    fn switch(&mut self, context: Context<'_>, change: &Queued, out: &mut Vec<Effect>) {
         let is_correction = change.caller.is_none();
         if is_correction {
             let recorded = change.request.target();

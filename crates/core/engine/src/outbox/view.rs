@@ -6,7 +6,6 @@
 //! as its *sender*. A conductor *owns* the nodes that it manages.
 
 use baton_model::command::Session;
-use baton_model::level::Feature;
 use baton_model::outbox::{OutboxEvent, state_shown_to_nova};
 use baton_model::port::compute::PowerUpdate;
 use baton_model::state::ClusterState;
@@ -58,8 +57,7 @@ pub fn event_view(state: &ClusterState, me: Session, instance: Uuid) -> Option<E
     Some(EventView {
         event,
         duty: part,
-        is_hiding: state.has(Feature::ComparisonStops)
-            && state_shown_to_nova(state, event).is_some(),
+        is_hiding: state_shown_to_nova(state, event).is_some(),
     })
 }
 

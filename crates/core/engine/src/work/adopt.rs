@@ -7,7 +7,7 @@ use baton_model::hardware::{DeployInterface, Slot, Validation, fake, validate};
 use baton_model::json::Json;
 use baton_model::machine::{BootDevice, CallResponse, Network};
 use baton_model::node::edit::Refused;
-use baton_model::node::live::{self, Source};
+use baton_model::node::live::Source;
 use baton_model::node::power::PowerCause;
 use baton_model::node::provision::Verb;
 use baton_model::node::ramdisk::{self, BootMethod};
@@ -22,9 +22,7 @@ impl WorkKind for Adopt {
     }
 
     fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
-        let mut changes = agent::revoke(view);
-        changes.extend(live::required_level(view.node).and_then(NodeChange::require_level));
-        LockEntry::provision(changes)
+        LockEntry::provision(agent::revoke(view))
     }
 
     fn begin(&self, view: NodeView<'_>) -> Next {

@@ -14,7 +14,6 @@ use baton_model::hardware::{
 };
 use baton_model::inspection::report::is_inspecting;
 use baton_model::json::Json;
-use baton_model::level::Feature;
 use baton_model::machine::{
     AgentCall, BmcCommand, BootDevice, BootMode, BootOrder, Call, Flow, Network, PowerAction,
     ProvisionCall,
@@ -76,7 +75,7 @@ pub(super) fn set_shutdown_pending(view: NodeView<'_>, ramdisk: bool) -> Option<
         ramdisk,
         ..view.node.unfinished
     };
-    left.change(view.node, view.context.level)
+    left.change(view.node)
 }
 
 /// Returns the changes that revoke a ramdisk from earlier work, unless its agent is still alive and
@@ -259,21 +258,9 @@ fn boot_actions(view: NodeView<'_>, ramdisk: &Ramdisk) -> Result<Vec<Action>, St
         )
     })?;
     let medium = files::ramdisk_medium(view, ramdisk)?;
-    check_level(view)?;
     let mut settings = Vec::from_iter(connect(view, Network::Ramdisk));
     settings.extend(firmware_settings(node, false));
     Ok(restart(view, settings, medium, way.device(), false))
-}
-
-/// Refuses HTTP boot until all conductors can decode its command.
-pub(super) fn check_level(view: NodeView<'_>) -> Result<(), String> {
-    if BootMethod::of(view.node) == Some(BootMethod::Http) && !view.context.has(Feature::HttpBoot) {
-        return Err(
-            "the boot interface redfish-https can be used once all conductors are upgraded"
-                .to_owned(),
-        );
-    }
-    Ok(())
 }
 
 /// Returns the actions that set the requested boot mode. If the instance requests secure boot, the
@@ -490,13 +477,13 @@ pub(super) fn boot_written_disk(view: NodeView<'_>) -> Vec<Action> {
         && boot::wanted_mode(node) == BootMode::Uefi
         // A remembered device would be set again before the start.
         && boot::remembered(node).is_none();
-    let ramdisk_lasts = boot::forced_persistence(node) == Some(true);
-    if !keeps_entry || ramdisk_lasts && !view.context.has(Feature::Qualification) {
+    if !keeps_entry {
         return boot_disk(node);
     }
     let mut all = firmware_settings(node, true);
     // The mode was set before the ramdisk booted.
     all.retain(|action| !matches!(action, Action::Send(BmcCommand::SetBootMode(_))));
+    let ramdisk_lasts = boot::forced_persistence(node) == Some(true);
     all.extend(ramdisk_lasts.then_some(Action::Send(BmcCommand::ClearBootDevice)));
     all
 }

@@ -8,7 +8,6 @@
 use super::{Contact, safety};
 use crate::interface::Context;
 use baton_model::hardware::PowerDriver;
-use baton_model::level::Feature;
 use baton_model::machine::{BmcCommand, Call, PowerAction};
 use baton_model::node::power::{Caller, PowerCause, PowerState};
 use baton_model::node::record::NodeRecord;
@@ -210,8 +209,6 @@ impl Situation<'_> {
         can_harm
             && PowerDriver::of(node) == PowerDriver::Redfish
             && !context.settings.safeguards.update_timeout.is_zero()
-            // To older conductors, an emergency power-off looks like any other request.
-            && context.has(Feature::UpdateWait)
             && !is_forced
             && !self.is_urgent
     }

@@ -96,9 +96,7 @@ impl WorkKind for CleanUp {
         let Some(CallResponse::Power(read)) = last_response else {
             let error = match node.error_before_clean_up() {
                 "" => NodeChange::LastError(None),
-                first => view
-                    .context
-                    .error(node.error_info().with_clean_up_at(None), first),
+                first => NodeChange::error(node.error_info().with_clean_up_at(None), first),
             };
             return Next::Done(vec![
                 NodeChange::InternalInfo(cleanup::marked(&node.driver_internal_info, false)),

@@ -14,7 +14,6 @@ use crate::interface::Environment;
 use baton_model::command::{BreakLock, NodeChange, by};
 use baton_model::hardware::{PowerDriver, Provided};
 use baton_model::json::Json;
-use baton_model::level::Feature;
 use baton_model::machine::{BmcCommand, Flow, PowerAction};
 use baton_model::node::edit::Refused;
 use baton_model::node::intent::{IntentKind, Rewiring};
@@ -120,7 +119,8 @@ pub(crate) fn end_early(
     if cause == Cause::Abort && Flow::of(state) == Some(Flow::Service) && left.power.is_none() {
         changes.push(by(Verb::Abort));
     }
-    if environment.has(Feature::UnfinishedWork) {
+    // A restore keeps the record of a job that may still run, and drops any other clean-up itself.
+    if cause != Cause::Restore {
         changes.push(NodeChange::Unfinished(left));
     }
     changes
@@ -130,7 +130,7 @@ pub(crate) fn end_early(
 /// abort: after a failure the deploy agent may still be writing, and an operator needs the
 /// running ramdisk to find the cause.
 fn left_to_do(node: &NodeRecord, cause: Cause, environment: Environment) -> Unfinished {
-    if !environment.has(Feature::UnfinishedWork) {
+    if cause == Cause::Restore {
         return Unfinished::default();
     }
     let is_service = Flow::of(node.provision_state) == Some(Flow::Service);
@@ -225,7 +225,7 @@ pub(crate) fn abort(
     if node.provision_state != ProvisionState::ServiceFailed {
         return Ok(defer_abort(node).map_or_else(|| aborted(node, environment), |mark| vec![mark]));
     }
-    if !ramdisk::may_still_be_running(node) || !environment.has(Feature::UnfinishedWork) {
+    if !ramdisk::may_still_be_running(node) {
         let token = steps::forget_ramdisk(node);
         return Ok(token.into_iter().chain([by(Verb::Abort)]).collect());
     }
@@ -233,7 +233,7 @@ pub(crate) fn abort(
         power: Some(PowerCleanup::StartInstance),
         ..node.unfinished
     };
-    Ok(Vec::from_iter(left.change(node, environment.level)))
+    Ok(Vec::from_iter(left.change(node)))
 }
 
 /// The changes that end work now because a user has aborted it. The texts are Ironic's.
@@ -257,7 +257,7 @@ pub(super) fn aborted(node: &NodeRecord, environment: Environment) -> Vec<NodeCh
 
 /// Assumes that the network, volume and switch services are all configured, because only the
 /// conductor that manages a node knows which of them are.
-pub(crate) fn with_all_services(level: u32) -> Environment {
+pub(crate) fn with_all_services() -> Environment {
     let provided = Provided {
         networks: true,
         volumes: true,
@@ -265,7 +265,6 @@ pub(crate) fn with_all_services(level: u32) -> Environment {
         ..Provided::default()
     };
     Environment {
-        level,
         provided,
         ..Environment::default()
     }
@@ -276,17 +275,15 @@ pub(crate) fn with_all_services(level: u32) -> Environment {
 #[must_use]
 pub fn break_lock(state: &ClusterState, node: &NodeRecord, reason: &str) -> Option<BreakLock> {
     let intent = node.intent.as_ref()?;
-    let level = state.level();
     let mut command = BreakLock {
         node: node.id,
         intent: intent.id,
         reason: reason.into(),
         outcome: None,
     };
-    let environment = with_all_services(level);
+    let environment = with_all_services();
     let mut left = node.unfinished;
     let changes = match &intent.kind {
-        _ if !state.has(Feature::UnfinishedWork) => return Some(command),
         IntentKind::Provision { .. } => {
             let error = command.error(&state.host_of(intent.holder), &intent.kind);
             end_early(node, Cause::BrokenLock, &error, environment)
@@ -297,7 +294,7 @@ pub fn break_lock(state: &ClusterState, node: &NodeRecord, reason: &str) -> Opti
             // decides about the power now.
             let was_switching = *reason == Rewiring::CleanUp && left.power.take().is_some();
             let power = was_switching.then_some(POWER_UNKNOWN);
-            power.into_iter().chain(left.change(node, level)).collect()
+            power.into_iter().chain(left.change(node)).collect()
         }
         IntentKind::Power { .. } | IntentKind::Command(_) | IntentKind::Password(_) => {
             return Some(command);

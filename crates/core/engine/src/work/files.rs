@@ -1,7 +1,6 @@
 //! Decides which files conductors serve, and from which URL a BMC fetches an ISO image or firmware.
 
 use super::NodeView;
-use baton_model::level::Feature;
 use baton_model::machine::{CallResponse, ProvisionCall};
 use baton_model::node::live::{self, Served, Source};
 use baton_model::node::ramdisk::{Ramdisk, boots_iso, external_url, operator_iso_url};
@@ -24,8 +23,7 @@ pub(super) fn url_for_bmc(view: NodeView<'_>, token: &str, name: &str) -> Result
 /// itself; `None` if they cannot.
 fn serves_isos(view: NodeView<'_>) -> Option<bool> {
     let settings = view.context.settings;
-    (settings.files_url.is_some() && view.context.has(Feature::ServedLiveImages))
-        .then_some(settings.serves_isos)
+    settings.files_url.is_some().then_some(settings.serves_isos)
 }
 
 /// Returns the URL of an operator's ISO image with the deploy agent, if the BMC gets it unchanged.
@@ -57,7 +55,7 @@ pub(super) fn prepare_live(view: NodeView<'_>, checks_all: bool) -> Option<Provi
     let is_served = live::is_to_be_served(view.node, serves_isos(view));
     // Without `deploy.listen`, a conductor fetches no files, so it cannot check any.
     let checks = checks_all && view.context.settings.files_url.is_some();
-    (is_served || checks || live::needs_level(view.node))
+    (is_served || checks || live::must_be_served(view.node))
         .then_some(ProvisionCall::PrepareLive { is_served })
 }
 

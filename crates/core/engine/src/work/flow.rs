@@ -14,7 +14,6 @@ use baton_model::driver::python::is_truthy;
 use baton_model::hardware::root_device::choice::{hints_in, impossible};
 use baton_model::hardware::{DeployInterface, Slot};
 use baton_model::json::Json;
-use baton_model::level::{self, Feature};
 use baton_model::machine::{
     AgentCall, AgentSteps, BmcCommand, CallResponse, Flow, Network, ProvisionCall,
 };
@@ -175,11 +174,7 @@ impl FlowWork {
         if has_ended {
             token.extend(forget_ramdisk(node));
             token.extend(agent::set_shutdown_pending(view, false));
-        } else if has_stopped_agent
-            // Without this feature, the agent's token is the only sign that a ramdisk has to be
-            // shut down. So revoke it only if a later step boots the ramdisk again.
-            && (view.context.has(Feature::UnfinishedWork) || steps::needs_agent_again(node, self.flow))
-        {
+        } else if has_stopped_agent {
             token = agent::revoke(view);
         }
         let must_fail = self.flow == Flow::Deploy
@@ -300,11 +295,7 @@ impl FlowWork {
         let mut changes = progress.list(list);
         changes.extend(shown.into_iter().chain(of_disks));
         // An agent that was booted again may have written the config drive already.
-        if self.flow == Flow::Deploy
-            && node.system.is_none()
-            && view.context.has(Feature::SystemReports)
-            && node.has_marked_drive()
-        {
+        if self.flow == Flow::Deploy && node.system.is_none() && node.has_marked_drive() {
             let system = InstalledSystem {
                 token: baton_model::node::ramdisk::secret(&view.context.randomness[..2]).into(),
                 port: found.port.as_deref().cloned(),
@@ -364,7 +355,7 @@ impl WorkKind for FlowWork {
         if !left_over.is_empty() {
             ramdisk::leave(&mut node);
         }
-        let (mut changes, mut level) = (left_over, level::FIRST);
+        let (mut changes, mut is_long) = (left_over, false);
         if let Some((verb, arguments)) = &self.requested {
             let (limits, arguments) = (&view.context.settings.limits, arguments.to_map());
             let limited = match verb {
@@ -380,9 +371,7 @@ impl WorkKind for FlowWork {
             if matches!(verb, Verb::Deploy | Verb::Rebuild) && node.system.is_some() {
                 changes.push(NodeChange::Edit(NodeEdit::System(None)));
             }
-            if matches!(verb, Verb::Deploy | Verb::Rebuild)
-                && view.context.has(Feature::Protections)
-            {
+            if matches!(verb, Verb::Deploy | Verb::Rebuild) {
                 let hints = hints_in(&node.instance_info.summary_map(), &node.properties.to_map());
                 let doubt = hints.as_ref().and_then(impossible);
                 let doubt =
@@ -390,14 +379,12 @@ impl WorkKind for FlowWork {
                 changes.extend(doubt.map(|text| NodeChange::Warning(text.into())));
             }
             changes.extend(steps::request_changes(&node, *verb, &arguments));
-            level = steps::required_level(&node, *verb, &arguments);
-            changes.extend(NodeChange::require_level(level));
+            is_long = steps::needs_long_limit(&node, *verb, &arguments);
         }
         // Use the long time limit of `agent::lock_entry` for steps that run in the agent, and for
-        // steps that need the feature level of BMC jobs or a higher one. Such
-        // steps can take days, and enforce their own timeouts. Use the long limit after an `unhold`
-        // too, because the remaining steps can be of these kinds.
-        if is_unhold || steps::uses_agent(view.node) || Feature::BmcJobs.is_in(level) {
+        // steps such as jobs of the BMC. They can take days, and enforce their own timeouts. Use
+        // the long limit after an `unhold` too, because the remaining steps can be of these kinds.
+        if is_unhold || steps::uses_agent(view.node) || is_long {
             agent::lock_entry(changes)
         } else {
             LockEntry::provision(changes)

@@ -298,8 +298,6 @@ pub struct Rules {
     pub provided: Provided,
     /// Whether it is allowed to inspect a machine with a ramdisk that baton does not serve.
     pub allows_unmanaged: bool,
-    /// Whether the request may come through a version that does not recognise Nova's stale stop.
-    pub has_old_api: bool,
 }
 
 /// The contents of the Raft entry that takes the lock.

@@ -153,7 +153,7 @@ impl WorkKind for Password {
                 };
                 let reason = format!("{error}. The node keeps {kept}.");
                 let text = self.failure_message(view.node, &reason, false);
-                let mut changes = vec![view.context.error(ErrorKind::Password, &text)];
+                let mut changes = vec![NodeChange::error(ErrorKind::Password, &text)];
                 changes.extend(restore);
                 Remedy::Run(vec![LOG_IN, Action::Then(Next::Done(changes))])
             }

@@ -12,7 +12,6 @@ use crate::relatives::Relatives;
 use baton_model::command::NodeChange;
 use baton_model::hardware::{PowerDriver, Slot, fake, supported_power_requests};
 use baton_model::ids::WallMs;
-use baton_model::level::Feature;
 use baton_model::machine::{BmcCommand, Call, CallResponse, Flow, PowerAction};
 use baton_model::node::boot;
 use baton_model::node::edit::Refused;
@@ -23,7 +22,7 @@ use baton_model::node::provision::ProvisionState;
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::unfinished::{Suspended, Unfinished};
-use baton_model::node::verdict::{self, Facts};
+use baton_model::node::verdict;
 use baton_model::planted::planted;
 use std::time::Duration;
 
@@ -123,9 +122,6 @@ impl Power {
     /// machine.
     fn interrupts(self, view: NodeView<'_>) -> Vec<NodeChange> {
         let node = view.node;
-        if !view.context.has(Feature::UnfinishedWork) {
-            return Vec::new();
-        }
         // The request decides the power state, so cancel the power change of a pending clean-up.
         let mut left = Unfinished {
             power: None,
@@ -140,7 +136,7 @@ impl Power {
             }
             left.suspended = Some(Suspended::Fail);
         }
-        Vec::from_iter(left.change(node, view.context.level))
+        Vec::from_iter(left.change(node))
     }
 
     /// Returns the last command that a previous holder announced for this reboot, if that command
@@ -218,10 +214,7 @@ impl WorkKind for Power {
             );
             return Err(Refused::new(400, text));
         }
-        let facts = Facts {
-            is_compute_stale: rules.has_old_api,
-            ..safety::facts(node)
-        };
+        let facts = safety::facts(node);
         let verdict = facts.decide(node, self.caller.into(), verdict::Action::Power(request));
         verdict.into_result()?;
         plan::plan(node, request, None, None, &Default::default()).map(drop)
@@ -396,7 +389,6 @@ mod tests {
             node: &node,
             password_stage: None,
             context: Context {
-                level: baton_model::level::LEVEL,
                 now: Mono(0),
                 wall: WallMs(0),
                 lease_until: Mono(1),

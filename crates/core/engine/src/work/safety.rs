@@ -6,7 +6,6 @@ use crate::interface::Context;
 use baton_model::command::NodeChange;
 use baton_model::corrections::{Correction, Limit};
 use baton_model::hardware::PowerDriver;
-use baton_model::level::Feature;
 use baton_model::machine::{Health, Sensor, SensorKind};
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::PowerState;
@@ -24,10 +23,7 @@ pub(super) fn facts(node: &NodeRecord) -> Facts {
 
 /// Whether periodic reads and starts look for a leak. IPMI has no leak detectors.
 pub(crate) fn checks_leaks(node: &NodeRecord, context: Context<'_>) -> bool {
-    context.has(Feature::LeakChecks)
-        && context.has_safeguards()
-        && PowerDriver::of(node) == PowerDriver::Redfish
-        && !node.ignores_leak
+    context.has_safeguards() && PowerDriver::of(node) == PowerDriver::Redfish && !node.ignores_leak
 }
 
 /// A hardware fault that keeps power sync from starting a machine.
@@ -36,13 +32,6 @@ pub(crate) struct StartFault {
     pub(crate) text: Box<str>,
     /// A leak or heat, which keeps a tenant from starting the machine too.
     pub(crate) is_dangerous: bool,
-}
-
-impl StartFault {
-    /// Whether a hold for this fault lets a tenant start the machine.
-    pub(crate) fn allows_tenant(&self, context: Context<'_>) -> bool {
-        !self.is_dangerous && context.has(Feature::TenantStarts)
-    }
 }
 
 /// Returns the change that corrects a machine, or holds its node if there is a fault.
@@ -56,7 +45,7 @@ pub(crate) fn correction(
         expected,
         limit,
         is_paced: context.has_safeguards(),
-        allows_tenant: fault.as_ref().is_some_and(|one| one.allows_tenant(context)),
+        allows_tenant: fault.as_ref().is_some_and(|one| !one.is_dangerous),
         fault: fault.map(|fault| fault.text),
         notify: context.settings.notify,
     })
@@ -124,12 +113,9 @@ pub(crate) fn leak(sensors: &[Sensor]) -> Option<Box<str>> {
     Some(format!("the detector {} reports a leak", detector.name).into())
 }
 
-/// Returns the change that protects a leaking machine, if the cluster can store that.
-pub(crate) fn protect_leaking(context: Context<'_>, leak: Box<str>) -> Option<NodeChange> {
-    let edit = NodeEdit::Protect((ProtectionKind::Leak, Some(leak)));
-    context
-        .has(Feature::Protections)
-        .then_some(NodeChange::Edit(edit))
+/// Returns the change that protects a leaking machine.
+pub(crate) fn protect_leaking(leak: Box<str>) -> NodeChange {
+    NodeChange::Edit(NodeEdit::Protect((ProtectionKind::Leak, Some(leak))))
 }
 
 /// Returns what forbids an automatic start, given the response to `Call::ReadFaults`. Critical

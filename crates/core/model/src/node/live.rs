@@ -9,7 +9,6 @@ use super::record::NodeRecord;
 use crate::authority::authors;
 use crate::hardware::DeployInterface;
 use crate::ids::glance_id;
-use crate::level::Feature;
 use crate::url::{is_file_url, is_web_url};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -113,21 +112,12 @@ pub(crate) fn check(node: &NodeRecord) -> Result<(), String> {
     }
 }
 
-/// Whether this instance cannot boot without the feature `ServedLiveImages`.
+/// Whether this instance can boot only from files that a conductor serves.
 #[must_use]
-pub fn needs_level(node: &NodeRecord) -> bool {
+pub fn must_be_served(node: &NodeRecord) -> bool {
     Source::of(node).is_some_and(|source| {
         source.direct_url().is_none() || BootMethod::of(node) == Some(BootMethod::Network)
     })
-}
-
-/// Returns the feature level that a new instance needs, if that is not the first.
-#[must_use]
-pub fn required_level(node: &NodeRecord) -> Option<u32> {
-    match Source::of(node)? {
-        Source::Image(_) => Some(Feature::LiveGlanceImages.level()),
-        _ => needs_level(node).then_some(Feature::ServedLiveImages.level()),
-    }
 }
 
 /// Whether conductors serve the files of a new instance. `by_default` is the configured choice for
@@ -143,7 +133,7 @@ pub fn is_to_be_served(node: &NodeRecord, by_default: Option<bool>) -> bool {
     };
     // Many builds of iPXE lack HTTPS, so for them the image comes from a conductor, as in Ironic.
     Source::of(node).is_some_and(|source| {
-        source.check_servable(node).is_ok() && (needs_level(node) || is_wanted())
+        source.check_servable(node).is_ok() && (must_be_served(node) || is_wanted())
     })
 }
 

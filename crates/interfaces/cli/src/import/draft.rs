@@ -177,7 +177,7 @@ pub(super) fn files_to_adopt(
     if let Validation::Bad(reason) = validate(&record, Slot::Deploy, provided) {
         return Err(format!("its adoption would fail: {reason}"));
     }
-    if !serves_files && !live::needs_level(&record) {
+    if !serves_files && !live::must_be_served(&record) {
         return Ok(Vec::new());
     }
     Ok(match Source::of(&record) {

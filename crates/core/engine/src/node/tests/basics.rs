@@ -56,7 +56,6 @@ fn the_next_read_is_never_further_off_than_an_interval_however_much_work_ends() 
 #[test]
 fn a_machine_switched_off_behind_our_back_is_forced_on_after_two_agreeing_reads() {
     let mut world = World::new(|_| {});
-    world.store(Stored::Level(2));
     world.bmc = Ok(PowerReading::Off);
     world.interval();
     assert_eq!(world.commands, vec![ON]);

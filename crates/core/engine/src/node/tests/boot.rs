@@ -290,7 +290,6 @@ fn a_release_is_taken_back_even_if_the_boot_device_cannot_be_set() {
             node.interfaces.boot = "ipxe".into();
             node.interfaces.management = "ipmitool".into();
         });
-        world.commit(Command::RaiseLevel(6));
         world.bmc = bmc;
         let (verb, arguments) = (Verb::Adopt, baton_model::json::Json::EMPTY);
         world.request(1, NodeRequest::Provision { verb, arguments });

@@ -1,4 +1,4 @@
-//! Tests of the checks before a command, at the current feature level. `chaos-tests` searches the
+//! Tests of the checks before a command. `chaos-tests` searches the
 //! real BMC clients for checks that cost their command.
 
 use super::corrections::{SECOND, running_with_redfish};
@@ -11,7 +11,6 @@ use baton_model::node::protection::ProtectionKind;
 /// Returns a running machine whose conductor has searched for its leak detectors.
 fn searched(is_air_cooled: bool) -> World {
     let mut world = running_with_redfish();
-    world.commit(Command::RaiseLevel(baton_model::level::LEVEL));
     world.hardware.is_air_cooled = is_air_cooled;
     world.advance(SECOND * 200);
     assert_eq!(world.hardware.fault_reads, [Call::ReadLeaks]);
@@ -113,7 +112,6 @@ fn a_machine_without_detectors_gets_no_check_until_its_health_is_worse() {
 #[test]
 fn an_incomplete_search_is_repeated_ever_less_often() {
     let mut world = running_with_redfish();
-    world.commit(Command::RaiseLevel(baton_model::level::LEVEL));
     (world.hardware.is_air_cooled, world.hardware.has_gaps) = (true, true);
     world.advance(SECOND * 3600 * 24);
     let searches = world.hardware.fault_reads.len();
@@ -167,22 +165,19 @@ fn a_machine_is_held_at_its_third_stop_within_an_hour() {
 }
 
 #[test]
-fn a_new_or_rebuilt_instance_inherits_no_count_of_stops_from_level_8() {
+fn a_new_or_rebuilt_instance_inherits_no_count_of_stops() {
     use baton_model::node::provision::Verb::{Clean, Delete, Deploy, Done, Rebuild};
     for verbs in [&[Rebuild, Done][..], &[Delete, Clean, Done, Deploy, Done]] {
-        for (level, starts) in [(7, 2), (8, 3)] {
-            let mut world = running_with_redfish();
-            world.commit(Command::RaiseLevel(level));
-            for stop in 1..=3 {
-                if stop == 3 {
-                    let step = |&verb| NodeChange::Provision { verb, target: None };
-                    world.act(verbs.iter().map(step).collect());
-                }
-                world.is_switched_off();
-                world.advance(SECOND * 600);
+        let mut world = running_with_redfish();
+        for stop in 1..=3 {
+            if stop == 3 {
+                let step = |&verb| NodeChange::Provision { verb, target: None };
+                world.act(verbs.iter().map(step).collect());
             }
-            assert_eq!(world.commands, vec![ON; starts], "{verbs:?} {level}");
+            world.is_switched_off();
+            world.advance(SECOND * 600);
         }
+        assert_eq!(world.commands, vec![ON; 3], "{verbs:?}");
     }
 }
 

@@ -20,18 +20,14 @@ const NEIGHBOUR: NodeId = NodeId(Uuid::from_u128(100));
 type Event = fn(&mut World);
 
 pub(super) fn running() -> World {
-    let mut world = World::new(|node| node.instance_uuid = Some(INSTANCE));
-    world.commit(Command::RaiseLevel(3));
-    world
+    World::new(|node| node.instance_uuid = Some(INSTANCE))
 }
 
 pub(super) fn running_with_redfish() -> World {
-    let mut world = World::new(|node| {
+    World::new(|node| {
         node.instance_uuid = Some(INSTANCE);
         node.interfaces.power = "redfish".into();
-    });
-    world.commit(Command::RaiseLevel(4));
-    world
+    })
 }
 
 impl World {
@@ -146,6 +142,8 @@ fn beyond_the_limit_a_machine_stays_off_until_an_operator_resumes() {
     let event = world.state.outbox_of(INSTANCE).unwrap();
     assert_eq!(event.state, PowerState::Off);
     assert!(world.history().last().unwrap().1.contains("too many"));
+    // The next read stores the machine's leak detectors.
+    world.interval();
 
     world.state = ClusterState::restore(world.state.all_stored());
     world.rebuild();
@@ -163,17 +161,6 @@ fn beyond_the_limit_a_machine_stays_off_until_an_operator_resumes() {
     let event = world.state.outbox_of(INSTANCE).unwrap();
     assert_eq!(event.state, PowerState::On);
     assert!(!world.state.is_braked() && world.state.corrections().recent.is_empty());
-}
-
-#[test]
-fn at_level_3_an_engaged_brake_outlasts_its_window_and_old_corrections_do_not() {
-    for (others, is_corrected) in [(5, true), (6, false)] {
-        let mut world = running();
-        world.others_were_corrected(0..others);
-        world.advance(SECOND * 700);
-        world.is_switched_off();
-        assert_eq!(world.commands == vec![ON], is_corrected);
-    }
 }
 
 #[test]
@@ -218,7 +205,6 @@ fn a_tenant_starts_and_reboots_a_held_machine() {
 fn resume_does_not_stop_a_held_machine_that_its_tenant_has_started_or_rebooted() {
     for request in [PowerRequest::On, PowerRequest::Reboot] {
         let mut world = running();
-        world.commit(Command::RaiseLevel(baton_model::level::LEVEL));
         assert_eq!(world.nova_requests(PowerRequest::Off), 202);
         world.hold(None);
         world.bmc = Ok(PowerReading::On);
@@ -278,18 +264,6 @@ fn the_end_of_a_hold_starts_no_held_machine_and_later_ones_are_corrected() {
         world.advance(SECOND * 600);
         assert_eq!(world.commands.is_empty(), is_found_in_time);
     }
-}
-
-#[test]
-fn nova_cannot_switch_off_a_machine_that_was_started_during_a_hold() {
-    let mut world = running();
-    world.power(1, PowerRequest::Off);
-    world.advance(SECOND * 5);
-    world.hold(None);
-    world.bmc = Ok(PowerReading::On);
-    world.interval();
-    assert_eq!(world.nova_requests(PowerRequest::Off), 409);
-    assert_eq!(world.commands, vec![OFF]);
 }
 
 #[test]
@@ -570,7 +544,6 @@ pub(super) fn restored(now: PowerReading) -> World {
         node.provision_state = ProvisionState::Available;
         node.power_state = Some(PowerState::Off);
     });
-    world.commit(Command::RaiseLevel(3));
     world.settings.sync_interval = None;
     world.state = ClusterState::restore(world.state.all_stored().map(|mut record| {
         if let Stored::Node(node) = &mut record {

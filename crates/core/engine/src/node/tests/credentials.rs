@@ -72,6 +72,7 @@ fn a_refusal_that_recovery_meets_first_is_written_down_too() {
     world.advance(Duration::from_secs(300));
     assert!(world.record().login_refused.is_some());
     let index = world.index;
+    world.bmc = breaker_open();
     world.advance(Duration::from_secs(3000));
     assert_eq!(world.index, index, "once");
 }
@@ -115,15 +116,22 @@ fn each_sign_that_somebody_repaired_something_is_a_reason_to_log_in() {
         let info = format!(r#"{{"ipmi_password":"new {}"}}"#, world.index);
         world.edit(NodeEdit::DriverInfo(Json::parse(&info).expect("valid")));
     };
+    // A request is a sign only while the budget of refused logins has room.
+    let refill_budget = |world: &mut World| {
+        world.now = world.now + world.settings.login_window;
+    };
     for sign in [&unset as &dyn Fn(&mut World), &requested, &configured] {
         let mut world = World::new(|_| {});
         world.bmc = refuses.clone();
         world.interval();
+        refill_budget(&mut world);
+        world.bmc = refuses.clone();
         assert_eq!(world.record().reason_to_log_in(), LogIndex(0));
         assert_eq!(reasons(&mut world, sign), 1);
         // The BMC refuses the login again, so the record no longer has a reason to retry it.
         world.advance(Duration::from_secs(1));
         assert_eq!(world.record().reason_to_log_in(), LogIndex(0));
+        refill_budget(&mut world);
         world.bmc = Ok(PowerReading::Off);
         assert_eq!(reasons(&mut world, sign), 1);
         world.advance(Duration::from_secs(1));
@@ -276,7 +284,6 @@ fn a_recorded_state_has_its_cause_and_conductor() {
 #[test]
 fn a_refused_console_counts_until_a_new_session_and_blocks_no_power_request() {
     let mut world = World::new(|_| {});
-    world.store(Stored::Level(3));
     world.interval();
     let is_admitted = |world: &World| {
         let bmc = Endpoint::of(world.record().id, &BmcTarget::Fake, BlockPrefix::default()).bmc;
@@ -302,7 +309,6 @@ fn a_password_change_that_another_conductor_has_finished_closes_the_breaker() {
     use baton_model::node::logins::{LoginReport, Stage};
 
     let mut world = World::new(|_| {});
-    world.commit(Command::RaiseLevel(3));
     for password in ["old", "new"] {
         world.interval();
         let mut info = world.record().driver_info.to_map();

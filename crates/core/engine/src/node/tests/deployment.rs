@@ -10,7 +10,7 @@ use baton_model::node::ramdisk::{Heartbeat, Ramdisk};
 use baton_model::object::ObjectCommand;
 use baton_model::port::provision::{Preparation, PreparationStage};
 use baton_model::settings::CleaningRunbooks;
-use baton_model::timeline::{Entry, EntryKind};
+use baton_model::timeline::{Entry, EntryKind, Item};
 use serde_json::json;
 
 /// How long each step of the agent takes.
@@ -397,7 +397,6 @@ fn a_boot_that_takes_longer_than_usual_is_tried_again_soon() {
 
 #[test]
 fn a_machine_that_is_loading_its_boot_files_is_not_restarted() {
-    use baton_model::timeline::{Entry, Item};
     // The last machine reads without end.
     for (item, reports, restart_s) in [
         (Item::Ramdisk, 11, 460),
@@ -458,7 +457,7 @@ fn a_machine_whose_agent_never_calls_is_booted_once_more_and_then_given_up_with_
         Ok(NodeResponse::Accepted)
     );
     world.advance(Duration::from_secs(60));
-    world.request(8, NodeRequest::Seen("fetched boot.iso".into()));
+    world.request(8, NodeRequest::Observed(Entry::plain("fetched boot.iso")));
     world.advance(Duration::from_secs(1000));
     assert_eq!(world.state(), ProvisionState::WaitCallBack);
     assert_eq!(
@@ -469,7 +468,10 @@ fn a_machine_whose_agent_never_calls_is_booted_once_more_and_then_given_up_with_
             .count(),
         2
     );
-    world.request(9, NodeRequest::Seen("fetched half of boot.iso".into()));
+    world.request(
+        9,
+        NodeRequest::Observed(Entry::plain("fetched half of boot.iso")),
+    );
     world.advance(Duration::from_secs(1000));
     assert_eq!(world.state(), ProvisionState::DeployFailed);
     assert!(
@@ -486,24 +488,24 @@ fn a_machine_whose_agent_never_calls_is_booted_once_more_and_then_given_up_with_
 
 #[test]
 fn a_boot_without_progress_names_how_far_it_has_come() {
-    let fetched = |item: &str| format!("192.0.2.7 fetched the {item}");
-    let unknown =
-        "baton refused the deploy agent of an unknown machine: 52:54:00:00:00:99".to_owned();
+    let fetched = |item, percent| Entry::fetched([192, 0, 2, 7].into(), item, percent);
+    let subject = "baton refused the deploy agent of an unknown machine";
+    let unknown = Entry::new(EntryKind::UnknownAgent, subject, "52:54:00:00:00:99");
     for (seen, cause) in [
         (vec![], "has not requested its boot script"),
-        (vec![fetched("iPXE script: 100 %")], "but not the kernel"),
+        (vec![fetched(Item::Script, 100)], "but not the kernel"),
         (
-            vec![fetched("kernel: 100 %"), fetched("ramdisk: 40 %")],
+            vec![fetched(Item::Kernel, 100), fetched(Item::Ramdisk, 40)],
             "but not the whole ramdisk",
         ),
-        (vec![fetched("ramdisk: 100 %")], "agent has not called"),
-        (vec![fetched("ramdisk: 100 %"), unknown], "00:99"),
+        (vec![fetched(Item::Ramdisk, 100)], "agent has not called"),
+        (vec![fetched(Item::Ramdisk, 100), unknown], "00:99"),
     ] {
         let mut world = World::deployable(|node| node.interfaces.boot = "ipxe".into());
         world.verb(Verb::Deploy, json!({})).expect("accepted");
         world.advance(Duration::from_secs(60));
-        for message in seen {
-            world.request(8, NodeRequest::Seen(message.into()));
+        for entry in seen {
+            world.request(8, NodeRequest::Observed(entry));
         }
         world.advance(Duration::from_secs(200));
         assert_eq!(world.core.problem(), None, "it is too early");
@@ -868,8 +870,8 @@ fn a_machine_that_a_failure_has_left_off_is_not_switched_on() {
     assert_eq!(world.record().power_state, Some(PowerState::Off));
     assert_eq!(
         world.operations(),
-        ["power off", "insert virtual media"],
-        "nobody asked for more"
+        ["power off", "insert virtual media", "eject virtual media"],
+        "only the medium is cleaned up"
     );
 }
 
@@ -940,7 +942,6 @@ fn a_live_instance_keeps_its_medium_if_that_of_a_rebuild_is_missing() {
         node.interfaces.deploy = "ramdisk".into();
         node.instance_info = object(json!({"boot_iso": "file:///live.iso"})).into();
     });
-    world.store(Stored::Level(3));
     let token = |world: &mut World, verb, state| {
         assert_eq!(world.verb(verb, json!({})), Ok(NodeResponse::Accepted));
         world.advance(Duration::from_secs(15));

@@ -73,7 +73,6 @@ fn http_boot_that_cannot_persist_is_set_for_each_boot() {
         node.interfaces.deploy = "ramdisk".into();
         node.instance_info = object(json!({"boot_iso": "http://h/live.iso"})).into();
     });
-    world.store(Stored::Level(2));
     world.command_results.extend([Ok(()), Err(declined())]);
     world.verb(Verb::Deploy, json!({})).unwrap();
     world.advance(Duration::from_secs(15));
@@ -134,11 +133,6 @@ fn http_boot_needs_uefi_and_upgraded_conductors() {
             .contains("UEFI")
     );
     let mut world = machine("uefi");
-    world.verb(Verb::Deploy, json!({})).unwrap();
-    world.advance(Duration::from_secs(5));
-    assert!(world.last_error().contains("upgraded"));
-    let mut world = machine("uefi");
-    world.store(Stored::Level(2));
     deploy(&mut world);
     assert!(
         matches!(&world.commands[1], BmcCommand::SetHttpBoot(http_boot) if is_medium_url(&http_boot.1))
@@ -147,22 +141,18 @@ fn http_boot_needs_uefi_and_upgraded_conductors() {
 }
 
 #[test]
-fn the_registry_waits_for_upgraded_conductors_and_for_capacity() {
+fn the_registry_waits_for_capacity() {
     let mut world = World::deployable(|node| node.interfaces.bios = "redfish".into());
     let (id, body) = (NODE.0, object(json!({"A": ["String"]})));
     let found = CallResponse::BiosRegistry(Some(BiosRegistry { id, body }));
     world.findings.bios = Some(object(json!({"A": {"value": "a"}})));
+    world.registry = CallResponse::Running("".into());
     world.request(1, NodeRequest::Ask(Call::ReadFirmware));
-    for (level, response, expected) in [
-        (1, found.clone(), None),
-        (2, CallResponse::Running("".into()), None),
-        (2, found, Some(id)),
-    ] {
-        world.store(Stored::Level(level));
-        world.registry = response;
-        world.advance(Duration::from_secs(200));
-        assert_eq!(world.record().bios_registry, expected);
-    }
+    world.advance(Duration::from_secs(200));
+    assert_eq!(world.record().bios_registry, None);
+    world.registry = found;
+    world.advance(Duration::from_secs(200));
+    assert_eq!(world.record().bios_registry, Some(id));
 }
 
 #[test]

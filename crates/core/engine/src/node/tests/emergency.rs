@@ -7,12 +7,6 @@ use baton_model::port::emergency::PendingOff;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn world(edit: impl FnOnce(&mut NodeRecord)) -> World {
-    let mut world = World::new(edit);
-    world.commit(Command::RaiseLevel(4));
-    world
-}
-
 impl World {
     fn pending_off(&self) -> PendingOff {
         PendingOff::new(self.record(), WallMs(self.now.0))
@@ -30,28 +24,28 @@ impl World {
 #[test]
 fn nothing_that_was_pending_starts_the_machine() {
     let cases: [fn() -> World; 6] = [
-        || world(|_| {}),
-        || world(|node| node.maintenance = true),
+        || World::new(|_| {}),
+        || World::new(|node| node.maintenance = true),
         || {
-            world(|node| {
+            World::new(|node| {
                 node.provision_state = ProvisionState::ServiceFailed;
                 node.unfinished.power = Some(PowerCleanup::StartInstance);
             })
         },
         || {
-            world(|node| {
+            World::new(|node| {
                 node.provision_state = ProvisionState::CleanWait;
                 node.unfinished.suspended = Some(Suspended::Resume);
             })
         },
         || {
-            let mut world = world(|_| {});
+            let mut world = World::new(|_| {});
             world.request(1, NodeRequest::PacedPower((PowerRequest::Reboot, None)));
             assert!(world.record().queued.is_some());
             world
         },
         || {
-            let mut world = world(|_| {});
+            let mut world = World::new(|_| {});
             world.obeys = false;
             world.power(1, PowerRequest::Reboot);
             assert!(world.record().is_locked());
@@ -64,7 +58,12 @@ fn nothing_that_was_pending_starts_the_machine() {
             (PowerReading::Off, SECOND, vec![]),
             (PowerReading::On, SECOND, vec![OFF]),
             (PowerReading::Off, day, vec![]),
-            (PowerReading::On, day, vec![]),
+            // The stop is too old to repeat, but power sync enforces it outside maintenance.
+            (
+                PowerReading::On,
+                day,
+                Vec::from_iter((!case().record().maintenance).then_some(OFF)),
+            ),
         ] {
             let mut world = case();
             let off = world.pending_off();
@@ -82,7 +81,7 @@ fn nothing_that_was_pending_starts_the_machine() {
 #[test]
 fn a_newer_request_wins_also_if_the_power_off_is_committed_twice() {
     for is_committed in [false, true] {
-        let mut world = world(|_| {});
+        let mut world = World::new(|_| {});
         let off = world.pending_off();
         world.bmc = Ok(PowerReading::Off);
         if is_committed {
@@ -99,7 +98,7 @@ fn a_newer_request_wins_also_if_the_power_off_is_committed_twice() {
 
 #[test]
 fn a_correction_and_an_older_request_of_a_majority_elsewhere_do_not_win() {
-    let mut world = world(|_| {});
+    let mut world = World::new(|_| {});
     let off = PendingOff::new(world.record(), WallMs(world.now.0 + 5000));
     world.advance(SECOND);
     world.power(1, PowerRequest::On);
@@ -113,7 +112,7 @@ fn a_correction_and_an_older_request_of_a_majority_elsewhere_do_not_win() {
 
 #[test]
 fn a_newer_request_wins_over_a_power_off_from_a_clock_that_was_ahead() {
-    let mut world = world(|_| {});
+    let mut world = World::new(|_| {});
     let off = PendingOff::new(world.record(), WallMs(world.now.0 + 7_200_000));
     world.advance(SECOND);
     world.power(1, PowerRequest::On);
@@ -128,12 +127,12 @@ fn a_machine_stays_on_if_that_protects_it_or_its_child() {
         |node| (node.maintenance, node.unfinished.job) = (true, true),
     ];
     for danger in dangers {
-        let mut parent = world(|_| {});
+        let mut parent = World::new(|_| {});
         let mut child = NodeRecord::new(NodeId(Uuid::from_u128(7)), "ipmi".into(), WallMs(0));
         child.parent_node = Some(NODE);
         danger(&mut child);
         parent.commit(Command::NodeCreate(Box::new(child)));
-        for mut world in [world(danger), parent] {
+        for mut world in [World::new(danger), parent] {
             assert!(check(&world.state, world.record()).is_err());
             assert!(world.commit_off(world.pending_off()).is_err());
         }

@@ -18,7 +18,6 @@ impl World {
             node.interfaces.raid = "redfish".into();
             edit(node);
         });
-        world.commit(Command::RaiseLevel(baton_model::level::LEVEL));
         world.settings.automated_clean = true;
         let disk = |name, serial| json!({"name": name, "serial": serial});
         world.agent.disks = vec![disk("/dev/sda", "A"), disk("/dev/sdb", "B")];

@@ -1,13 +1,12 @@
-//! Tests that `last_error` has the same kind before and after the cluster stores kinds.
+//! Tests that `last_error` has the same kind in an old record, which stores no kind.
 
 use super::*;
 use baton_model::node::intent::PasswordWork;
 
-/// Causes an error with a dead BMC at feature levels 3 and 4, and returns both worlds.
+/// Causes an error with a dead BMC in two worlds, and removes its kind in the first.
 fn failed(cause: fn(&mut World)) -> [World; 2] {
-    [3, 4].map(|level| {
+    [true, false].map(|is_old| {
         let mut world = World::new(|_| {});
-        world.store(Stored::Level(level));
         world.bmc = dead();
         cause(&mut world);
         let has_failed = (0..3600).any(|_| {
@@ -15,7 +14,9 @@ fn failed(cause: fn(&mut World)) -> [World; 2] {
             world.error().is_some()
         });
         assert!(has_failed);
-        assert_eq!(world.record().last_error_info.is_some(), level == 4);
+        if is_old {
+            world.forget_error_kind();
+        }
         world
     })
 }

@@ -37,7 +37,6 @@ impl World {
     /// Creates a Redfish node whose first scheduled read is done. The next one is two minutes away.
     fn after_first_read(prepare: impl FnOnce(&mut Self)) -> Self {
         let mut world = Self::new(|node| node.interfaces.power = "redfish".into());
-        world.store(Stored::Level(3));
         world.session = BmcSession::Redfish("/Sessions/1".into());
         prepare(&mut world);
         world.advance(SECOND * 2);
@@ -103,6 +102,8 @@ fn reboots_with_a_short_time_off_change_nothing() {
         world.rebuild();
         world.advance(SECOND * 2);
         world.stream(Ok(()));
+        // A scheduled read stores the machine's leak detectors.
+        world.interval();
         let index = world.index;
         for _ in 0..6 {
             world.report(PowerReading::Off, 1);
@@ -152,6 +153,8 @@ fn a_machine_that_stops_after_each_start_gets_its_fault_only_from_a_scheduled_re
     let mut world = World::after_first_read(|world| {
         world.event_service.has_stream = true;
         world.settings.sync_interval = Some(SECOND * 600);
+        // The safeguards would hold the machine at its third stop.
+        world.settings.safeguards.limit = None;
     });
     world.stream(Ok(()));
     for _ in 0..5 {
@@ -279,7 +282,6 @@ fn a_bmc_without_events_is_asked_once_and_others_never() {
     assert_eq!(calls(|world| world.session = BmcSession::Unbound), 0);
     assert_eq!(calls(|world| world.bmc = dead()), 0);
     let mut ipmi = World::new(|_| {});
-    ipmi.store(Stored::Level(3));
     ipmi.interval();
     assert!(ipmi.core.events.is_none());
 }

@@ -25,6 +25,7 @@ fn orphaned(request: PowerRequest) -> World {
 fn the_entry_that_opens_a_power_intent_names_session_and_command() {
     let mut world = World::new(|_| {});
     world.obeys = false;
+    let index = world.index;
     world.power(1, PowerRequest::Off);
     let intent = world.record().intent.as_ref().expect("open");
     let write = BmcWrite {
@@ -33,9 +34,8 @@ fn the_entry_that_opens_a_power_intent_names_session_and_command() {
         accepted: false,
     };
     assert_eq!(intent.write, Some(write));
-    // The Raft log has two entries for the conductors, one for the node, and one that takes the
-    // lock: the announcement needed no entry of its own.
-    assert_eq!(world.index, 4);
+    // One entry takes the lock: the announcement needed no entry of its own.
+    assert_eq!(world.index, index + 1);
     assert_eq!(world.reads, 1, "the read before the entry serves the work");
 }
 

@@ -115,7 +115,6 @@ fn power_sync_and_users_leave_the_relative_of_an_update_alone() {
 #[test]
 fn a_queued_start_that_an_update_forbids_leaves_the_queue() {
     for mut world in families() {
-        world.commit(Command::RaiseLevel(3));
         cleans_other(&mut world, vec![update()]);
         world.request(1, NodeRequest::PacedPower((PowerRequest::Reboot, None)));
         world.advance(Duration::from_secs(2));

@@ -5,16 +5,14 @@ use baton_model::authority::authors::{has_former_medium, record_medium_author};
 
 /// Returns a machine that `blue` owns, with a medium of `author`.
 fn with_medium(state: ProvisionState, author: Option<&str>) -> World {
-    let mut world = World::deployable(|node| {
+    World::deployable(|node| {
         node.provision_state = state;
         node.interfaces.boot = "ipxe".into();
         node.owner = Some("blue".into());
         if let Some(edit) = record_medium_author(node, author) {
             edit.apply(node);
         }
-    });
-    world.commit(Command::RaiseLevel(baton_model::level::LEVEL));
-    world
+    })
 }
 
 #[test]

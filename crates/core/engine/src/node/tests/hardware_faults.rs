@@ -35,10 +35,9 @@ fn a_supply_that_had_failed_while_the_machine_ran_forbids_no_start() {
         world.is_switched_off();
         world.advance(SECOND * 600);
         assert_eq!(world.commands == [ON], has_run_with_it);
-        assert_eq!(
-            world.nova_requests(PowerRequest::On) == 202,
-            has_run_with_it
-        );
+        assert_eq!(world.held_for().is_none(), has_run_with_it);
+        // Only a leak or heat keeps a tenant from starting the machine.
+        assert_eq!(world.nova_requests(PowerRequest::On), 202);
     }
 }
 
@@ -54,7 +53,6 @@ fn a_part_that_the_machine_has_run_without_keeps_it_off_only_if_it_concerns_cool
     ] {
         for is_taken_over in [false, true] {
             let mut world = running_with_redfish();
-            world.commit(Command::RaiseLevel(8));
             world.settings.sensor_interval = Some(SECOND * 60);
             // OpenBMC always reports good health.
             world.hardware.health = Some(Health::Ok);
@@ -190,14 +188,18 @@ fn neither_a_tenant_nor_a_child_starts_a_leaking_machine_that_is_not_held_yet() 
 fn a_fault_lasts_while_its_sensor_may_be_unread() {
     for kind in [Fan, Leak] {
         let mut world = running_with_redfish();
-        world.commit(Command::RaiseLevel(5));
         world.hardware.failed = vec![kind];
         world.is_switched_off();
         world.interval();
-        for (has_gaps, status) in [(true, 409), (false, 202)] {
+        for has_gaps in [true, false] {
             (world.hardware.failed, world.hardware.has_gaps) = (vec![], has_gaps);
             world.advance(SECOND * 600);
-            assert_eq!(world.nova_requests(PowerRequest::On), status, "{kind:?}");
+            let held = world.record().held.as_ref().expect("a hold");
+            assert_eq!(held.fault.is_some(), has_gaps, "{kind:?}");
+            if kind == Leak {
+                let status = if has_gaps { 409 } else { 202 };
+                assert_eq!(world.nova_requests(PowerRequest::On), status);
+            }
         }
     }
 }
@@ -207,7 +209,6 @@ fn a_periodic_read_protects_a_leaking_machine_unless_an_operator_has_overruled_t
     use baton_model::node::protection::ProtectionKind;
     for request in [PowerRequest::On, PowerRequest::Off] {
         let mut world = running_with_redfish();
-        world.commit(Command::RaiseLevel(6));
         world.settings.sensor_interval = Some(SECOND * 60);
         world.power(1, request);
         let is_protected_with = |world: &mut World, failed| {

@@ -100,12 +100,6 @@ impl Hardware {
     }
 }
 
-fn world() -> World {
-    let mut world = World::new(|_| {});
-    world.commit(Command::RaiseLevel(2));
-    world
-}
-
 pub(super) fn view_sensors(world: &mut World) -> SensorReport {
     world.request(9, NodeRequest::Ask(Call::ReadSensors(SensorSource::All)));
     match world.responses.pop() {
@@ -132,7 +126,7 @@ fn a_repeated_failure_does_not_change_the_onset_time() {
         (Err(wrong_password()), 1),
         (Err(wrong_password()), 10),
     ] {
-        let mut world = world();
+        let mut world = World::new(|_| {});
         world.bmc = bmc;
         world.advance(MINUTE * minutes);
         let (began, requested_at) = (Onsets::of(world.record()), WallMs(world.now.0));
@@ -148,20 +142,8 @@ fn a_repeated_failure_does_not_change_the_onset_time() {
 }
 
 #[test]
-fn beside_an_older_version_only_what_it_knows_is_stored() {
-    let mut world = World::new(|_| {});
-    world.hardware.health = Some(Health::Critical);
-    world.hardware.logs("DIMM", Some(WallMs(0)));
-    view_sensors(&mut world);
-    world.advance(MINUTE);
-    assert_eq!(world.record().log_alarm, None);
-    assert_eq!(world.record().health(), Some(Health::Critical));
-    assert_eq!((&world.record().onsets, world.history()), (&None, vec![]));
-}
-
-#[test]
 fn health_comes_with_power_sync_and_only_its_changes_are_written() {
-    let mut world = world();
+    let mut world = World::new(|_| {});
     for health in [Health::Ok, Health::Critical, Health::Ok] {
         let before = world.index;
         world.hardware.health = Some(health);
@@ -179,7 +161,7 @@ fn health_comes_with_power_sync_and_only_its_changes_are_written() {
 
 #[test]
 fn sensors_are_read_while_somebody_looks_and_forgotten_afterwards() {
-    let mut world = world();
+    let mut world = World::new(|_| {});
     let written = world.index;
     assert!(view_sensors(&mut world).is_reading);
     assert_eq!(
@@ -208,7 +190,7 @@ fn a_bmc_that_was_never_verified_is_left_alone() {
 
 #[test]
 fn sensors_wait_for_work() {
-    let mut world = world();
+    let mut world = World::new(|_| {});
     world.power(1, PowerRequest::Off);
     assert!(
         view_sensors(&mut world)
@@ -220,26 +202,33 @@ fn sensors_wait_for_work() {
 
 #[test]
 fn sensors_that_cannot_be_read_leave_the_node_alone() {
-    // After a refused login, sensors are read again only after a successful power state read. So
-    // that case makes far fewer calls.
-    for (error, calls_max) in [(dead().unwrap_err(), 121), (wrong_password(), 11)] {
-        let mut world = world();
-        world.settings.sensor_interval = Some(MINUTE / 6);
-        world.hardware.error = Some(error);
-        let written = world.index;
-        world.advance(MINUTE * 20);
-        assert!((10..=calls_max).contains(&world.hardware.calls));
-        assert_eq!(
-            (world.index, world.failures(), world.reads),
-            (written, 0, 10)
-        );
-        assert!(view_sensors(&mut world).problem.is_some());
-    }
+    let mut world = World::new(|_| {});
+    world.settings.sensor_interval = Some(MINUTE / 6);
+    world.hardware.error = dead().err();
+    let written = world.index;
+    world.advance(MINUTE * 20);
+    assert!((10..=121).contains(&world.hardware.calls));
+    assert_eq!(
+        (world.index, world.failures(), world.reads),
+        (written, 0, 10)
+    );
+    assert!(view_sensors(&mut world).problem.is_some());
+}
+
+#[test]
+fn after_a_refused_login_sensors_wait_for_a_successful_read_of_the_power_state() {
+    let mut world = World::new(|_| {});
+    world.settings.sensor_interval = Some(MINUTE / 6);
+    world.hardware.error = Some(wrong_password());
+    world.advance(MINUTE * 20);
+    assert!((10..=world.reads as usize + 1).contains(&world.hardware.calls));
+    assert_eq!((world.failures(), world.record().maintenance), (0, false));
+    assert!(view_sensors(&mut world).problem.is_some());
 }
 
 #[test]
 fn periodic_reads_give_an_ipmi_node_a_health_that_survives_a_takeover() {
-    let mut world = world();
+    let mut world = World::new(|_| {});
     world.settings.sensor_interval = Some(MINUTE);
     world.hardware.fan = Some(Health::Critical);
     world.advance(MINUTE * 200);
@@ -261,7 +250,7 @@ fn periodic_reads_give_an_ipmi_node_a_health_that_survives_a_takeover() {
 
 #[test]
 fn a_bmc_with_endless_sensors_is_read_up_to_the_limit() {
-    let mut world = world();
+    let mut world = World::new(|_| {});
     world.hardware.has_no_end = true;
     view_sensors(&mut world);
     let report = view_sensors(&mut world);
@@ -279,7 +268,7 @@ fn alarm(world: &World) -> Option<&str> {
 
 #[test]
 fn a_new_critical_entry_is_reported_once_and_needs_attention_for_a_day() {
-    let mut world = world();
+    let mut world = World::new(|_| {});
     world.settings.sensor_interval = Some(MINUTE * 10);
     let written = world.index;
     world.hardware.logs("no time", None);
@@ -303,7 +292,7 @@ fn a_new_critical_entry_is_reported_once_and_needs_attention_for_a_day() {
 #[test]
 fn a_chatty_bmc_causes_few_writes_until_its_log_is_cleared() {
     for (texts, writes) in [(1, 1), (1000, 3)] {
-        let mut world = world();
+        let mut world = World::new(|_| {});
         world.settings.sensor_interval = Some(MINUTE);
         world.advance(MINUTE * 2);
         let written = world.index;
@@ -326,7 +315,7 @@ fn a_chatty_bmc_causes_few_writes_until_its_log_is_cleared() {
 
 #[test]
 fn a_repeated_entry_hides_no_other() {
-    let mut world = world();
+    let mut world = World::new(|_| {});
     world.settings.sensor_interval = Some(MINUTE);
     for text in ["AC lost", "ECC error", "AC lost"] {
         world.hardware.logs(text, Some(WallMs(world.now.0)));
@@ -340,7 +329,7 @@ fn a_repeated_entry_hides_no_other() {
 
 #[test]
 fn an_old_entry_that_moves_among_the_newest_is_not_new() {
-    let mut world = world();
+    let mut world = World::new(|_| {});
     world.settings.sensor_interval = Some(MINUTE);
     for _ in 0..40 {
         world.hardware.logs("DIMM", None);
@@ -356,7 +345,7 @@ fn an_old_entry_that_moves_among_the_newest_is_not_new() {
 
 #[test]
 fn a_running_machine_that_reports_no_watts_has_no_meter() {
-    let mut world = world();
+    let mut world = World::new(|_| {});
     world.settings.sensor_interval = Some(MINUTE);
     for (request, watts, has_meter) in [
         (PowerRequest::On, 200.0, true),

@@ -15,7 +15,6 @@ fn moved(uuid: Option<SystemUuid>, is_fenced: bool) -> World {
 }
 
 fn moved_in(mut world: World, uuid: Option<SystemUuid>, is_fenced: bool) -> World {
-    world.commit(Command::RaiseLevel(5));
     world.hardware.uuid = machine(1);
     world.power(1, PowerRequest::Off);
     world.advance(SECOND * 200);
@@ -122,7 +121,6 @@ fn obeys_at(world: &mut World, host: u8, uuid: u128) -> bool {
 
 fn beside_a_node_with(uuid: u128) -> World {
     let mut world = moved(machine(1), false);
-    world.commit(Command::RaiseLevel(6));
     add_node(&mut world, 0, machine(uuid));
     world
 }

@@ -302,7 +302,7 @@ impl World {
 }
 
 #[test]
-fn the_first_report_of_the_last_boot_counts() {
+fn the_report_of_the_last_boot_counts() {
     let mut world = World::with_agent(|_| {});
     let report = |world: &mut World, number: u32| {
         let sent = deployment::object(json!({"number": number, "auto_discovered": true}));
@@ -316,7 +316,6 @@ fn the_first_report_of_the_last_boot_counts() {
     world.rebuild();
     world.advance(Duration::from_secs(60));
     report(&mut world, 3);
-    report(&mut world, 4);
     world.send_heartbeat();
     world.advance(Duration::from_secs(5));
     let kept = world.stored(Kind::Inventory).expect("an inventory");
@@ -332,7 +331,6 @@ fn two_different_reports_fail_an_inspection_and_a_repeated_one_does_not() {
         ("Ethernet48", ProvisionState::InspectFailed),
     ] {
         let mut world = World::with_agent(|_| {});
-        world.store(Stored::Level(3));
         world.inspect();
         world.advance(Duration::from_secs(5));
         for port in ["Ethernet0", second, "Ethernet0"] {

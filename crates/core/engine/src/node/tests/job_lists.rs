@@ -83,7 +83,6 @@ fn a_task_that_never_ends_is_named_and_nothing_is_sent() {
 #[test]
 fn a_job_that_has_not_arrived_ends_the_lock_within_a_minute() {
     let mut world = machine();
-    world.store(Stored::Level(3));
     world.lists(&[(1, TaskState::Done)]);
     world.command_results.push_back(dead().map(drop));
     world.cleans_by(&update());
@@ -206,7 +205,6 @@ fn a_bios_with_its_own_target_is_written_while_the_machine_is_off() {
 #[test]
 fn a_login_that_is_refused_during_an_update_is_retried_after_a_pause() {
     let mut world = machine();
-    world.store(Stored::Level(3));
     world.task_is(TaskState::Running, false);
     world.begins(&update());
     let last = BmcError::Refused {
@@ -270,7 +268,6 @@ fn abort_after_a_failed_update(tasks: &[(u32, TaskState)]) -> Vec<&'static str> 
         node.provision_state = ProvisionState::Active;
         node.interfaces.firmware = "redfish".into();
     });
-    world.store(Stored::Level(3));
     world.has_bios("1");
     world.firmware_inventory.bios_target = Some("/bios_active".into());
     world.task_is(TaskState::Failed, false);
@@ -304,7 +301,6 @@ fn an_instance_whose_update_only_waited_is_not_restarted_by_the_abort() {
 fn only_status_500_proves_that_an_unlisted_job_has_failed() {
     for (status, is_in_doubt) in [(500, false), (502, true)] {
         let mut world = machine();
-        world.store(Stored::Level(3));
         world.lists(&[]);
         world.job_error = Some(Task {
             http_status: Some(status),

@@ -17,7 +17,6 @@ pub(super) fn machine() -> World {
         node.interfaces.firmware = "redfish".into();
         node.interfaces.raid = "redfish".into();
     });
-    world.store(Stored::Level(2));
     world.has_bios("1");
     world
 }

@@ -6,7 +6,7 @@ use super::*;
 use serde_json::{Value, json};
 
 /// A step as the agent's hardware managers describe it.
-fn offer(step: &str, priority: u32, more: Value) -> Value {
+pub(super) fn offer(step: &str, priority: u32, more: Value) -> Value {
     let mut offer = json!({"interface": "deploy", "step": step, "priority": priority});
     let more = more.as_object().expect("an object").clone();
     offer.as_object_mut().expect("an object").extend(more);
@@ -14,7 +14,12 @@ fn offer(step: &str, priority: u32, more: Value) -> Value {
 }
 
 /// Returns a `World` whose node has accepted the provision verb `verb`, and waits for its agent.
-fn started(verb: Verb, from: ProvisionState, arguments: Value, offers: Vec<Value>) -> World {
+pub(super) fn started(
+    verb: Verb,
+    from: ProvisionState,
+    arguments: Value,
+    offers: Vec<Value>,
+) -> World {
     let mut world = World::deployable(|node| node.provision_state = from);
     world.agent.offers = offers;
     assert_eq!(world.verb(verb, arguments), Ok(NodeResponse::Accepted));

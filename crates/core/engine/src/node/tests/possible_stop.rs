@@ -7,7 +7,6 @@ use baton_model::node::held::HoldReason;
 
 fn rebooted() -> World {
     let mut world = running();
-    world.commit(Command::RaiseLevel(5));
     world.commit(world.state.reboot_command());
     world
 }
@@ -60,7 +59,6 @@ fn an_older_request_fails_with_the_reason_and_a_newer_one_starts_the_machine() {
 #[test]
 fn a_request_restarts_a_machine_with_disable_power_off() {
     let mut world = World::new(|node| node.disable_power_off = true);
-    world.commit(Command::RaiseLevel(5));
     world.commit(world.state.reboot_command());
     assert!(world.state.possible_stop(world.record()).is_some());
     world.power(1, PowerRequest::Reboot);

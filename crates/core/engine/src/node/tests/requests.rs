@@ -277,18 +277,15 @@ fn a_reboot_fails_for_a_newer_maintenance_but_not_for_a_new_reason() {
     for (first, commands) in [
         (Some(8), &[OFF, ON][..]),
         (Some(7), &[OFF, ON]),
+        (Some(4), &[OFF, ON]),
         (None, &[OFF]),
     ] {
-        let mut world = World::new(|_| {});
         let maintenance = |reason: &str| NodeEdit::Maintenance {
             on: true,
             reason: Some(reason.into()),
         };
-        if let Some(level) = first {
-            world.commit(Command::RaiseLevel(level));
-            world.edit(maintenance("ticket 1"));
-        }
-        world.commit(Command::RaiseLevel(baton_model::level::LEVEL));
+        let changes = Vec::from_iter(first.map(|_| NodeChange::Edit(maintenance("ticket 1"))));
+        let mut world = World::upgraded(first.unwrap_or(LEVEL), |_| {}, changes);
         world.power(1, PowerRequest::Reboot);
         while world.commands.is_empty() {
             world.advance(Duration::from_millis(10));

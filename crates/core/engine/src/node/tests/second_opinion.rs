@@ -6,7 +6,6 @@ use baton_model::node::detour::Detour;
 
 fn world(peer: ProbeResult) -> World {
     let mut world = World::new(|_| {});
-    world.commit(Command::RaiseLevel(3));
     world.peer = Some(peer);
     world
 }
@@ -54,14 +53,6 @@ fn a_dead_bmc_gets_its_fault_on_time_and_a_quarter_more_calls() {
     let index = world.index;
     world.advance(Duration::from_secs(300 * 40));
     assert_eq!((world.reads, world.probes, world.index), (44, 13, index));
-}
-
-#[test]
-fn nobody_is_asked_below_the_feature_level() {
-    let mut world = World::new(|_| {});
-    (world.peer, world.bmc) = (Some(ProbeResult::Read), dead());
-    world.advance(Duration::from_secs(365));
-    assert_eq!((world.probes, world.record().maintenance), (0, true));
 }
 
 #[test]

@@ -148,6 +148,11 @@ fn steps_that_were_broken_off_never_run_again() {
     let mut world = cleaning();
     world.break_lock();
     assert_eq!(world.state(), ProvisionState::CleanFailed);
+    assert!(world.record().maintenance, "the step may be half done");
+    world.edit(NodeEdit::Maintenance {
+        on: false,
+        reason: None,
+    });
     for verb in [Verb::Manage, Verb::Provide] {
         assert_eq!(world.verb(verb, json!({})), Ok(NodeResponse::Accepted));
         world.advance(Duration::from_secs(60));
@@ -157,7 +162,9 @@ fn steps_that_were_broken_off_never_run_again() {
 
     // Back up the same node while it is cleaning, and restore a new cluster from that backup.
     let mut node = cleaning().record().clone();
+    node.unfinished.job = true;
     leave_backup(&mut node, &crate::EngineRules);
+    assert!(node.unfinished.job, "a job of the BMC may still run");
     assert_eq!(node.provision_state, ProvisionState::CleanFailed);
     assert!(node.clean_step.is_empty() && node.driver_internal_info.is_empty());
     assert_eq!((node.intent, node.power_state), (None, None));

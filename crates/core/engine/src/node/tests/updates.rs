@@ -74,7 +74,6 @@ fn a_staged_job_and_a_missing_or_broken_list_block_nothing() {
     assert!(obeys(&mut paused, PowerRequest::Off));
     for error in [None, Some(declined()), dead().err()] {
         let (mut world, has_failed) = (running_with_redfish(), error.is_some());
-        world.commit(Command::RaiseLevel(5));
         world.read_error = error;
         assert!(obeys(&mut world, PowerRequest::Off));
         let history = format!("{:?}", world.history());
@@ -131,7 +130,6 @@ fn an_emergency_and_a_timeout_of_zero_do_not_ask_the_bmc() {
 #[test]
 fn a_flow_outlasts_an_update_and_the_maintenance_that_began_during_it() {
     let mut world = jobs::machine();
-    world.commit(Command::RaiseLevel(4));
     world.lists(&[(7, Running)]);
     let steps =
         serde_json::json!({"clean_steps": [{"interface": "deploy", "step": "erase_devices"}]});

@@ -167,7 +167,6 @@ fn an_emergency_undoes_a_late_start_also_after_a_crash_or_a_broken_lock_during_i
     let cases: [(fn(&mut World), _); 2] = [(World::rebuild, 3), (World::break_lock, 120)];
     for (interrupt, seconds) in cases {
         let mut world = running_with_redfish();
-        world.commit(Command::RaiseLevel(baton_model::level::LEVEL));
         (world.session, world.obeys) = (BmcSession::Unbound, false);
         world.bmc = Ok(PowerReading::Off);
         world.power(1, PowerRequest::On);
@@ -209,7 +208,6 @@ fn an_emergency_ends_when_its_repeated_power_off_shows_after_the_limit() {
 #[test]
 fn without_sessions_power_sync_enforces_a_stop_without_waiting() {
     let mut world = running_with_redfish();
-    world.commit(Command::RaiseLevel(baton_model::level::LEVEL));
     (world.session, world.obeys) = (BmcSession::Unbound, false);
     world.power(1, PowerRequest::Off);
     world.break_lock();

@@ -164,6 +164,7 @@ impl World {
             handed: 0,
             plant,
         };
+        world.commit(Command::RaiseLevel(baton_model::level::LEVEL));
         for id in 1..=CONDUCTORS {
             world.conductors.push(Conductor {
                 id,

@@ -6,6 +6,7 @@ use super::{RETRY_AFTER, Transition, Work, WorkContext, WorkState, must_pause};
 use crate::interface::{CallError, LogEvent};
 use crate::work::checks::{Check, OnFailure, Row, Situation};
 use crate::work::{Action, Next, safety};
+use baton_model::command::NodeChange;
 use baton_model::env::Mono;
 use baton_model::machine::{BmcCommand, BmcError, CallResponse, Faults};
 use baton_model::node::error_info::ErrorKind;
@@ -192,7 +193,7 @@ impl Work {
             }
             return self.pass(check, Mono(u64::MAX), pending, ctx);
         };
-        let protect = leak.and_then(|leak| safety::protect_leaking(context, leak));
+        let protect = leak.map(safety::protect_leaking);
         if !self.situation(&pending.command, ctx).undoes_stop() {
             // The protection then refuses the command.
             self.send_at(ctx.now(), pending);
@@ -202,7 +203,7 @@ impl Work {
         let error = kind.map(|kind| kind.failure_message(node, &fault.text, false));
         let hold = safety::correction(context, PowerState::On, None, Some(fault));
         let mut changes = Vec::from_iter([hold].into_iter().chain(protect));
-        changes.extend(error.map(|error| context.error(ErrorKind::Power, &error)));
+        changes.extend(error.map(|error| NodeChange::error(ErrorKind::Power, &error)));
         self.apply_next(Next::Done(changes), ctx)
     }
 

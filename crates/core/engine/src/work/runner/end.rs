@@ -7,7 +7,6 @@ use crate::work::Action;
 use crate::work::early_end::{Cause, end_early};
 use baton_model::command::NodeChange;
 use baton_model::env::Mono;
-use baton_model::level::Feature;
 use baton_model::machine::{Call, CallResponse};
 use baton_model::node::cleanup;
 use baton_model::node::edit::Refused;
@@ -35,9 +34,7 @@ impl Work {
     ) -> Transition {
         changes.extend(ctx.contact.fenced_change(ctx.node));
         changes.push(NodeChange::CloseIntent(self.intent));
-        if ctx.context.has(Feature::Protections) {
-            changes.extend(self.warnings.drain(..).map(NodeChange::Warning));
-        }
+        changes.extend(self.warnings.drain(..).map(NodeChange::Warning));
         if let Some(intent) = &ctx.node.intent
             && matches!(intent.kind, IntentKind::Provision { .. })
         {
@@ -104,7 +101,7 @@ impl Work {
             self.outcome = Err(Refused::new(self.status, text).into());
         } else {
             let info = self.kind.as_ref().map(|kind| kind.failure_info(node));
-            changes.push(ctx.context.error(info.unwrap_or_default(), text));
+            changes.push(NodeChange::error(info.unwrap_or_default(), text));
         }
         if let Some(kind) = &self.kind {
             changes.extend(kind.failure_changes(node));

@@ -5,7 +5,6 @@ use crate::work::NodeView;
 use baton_model::command::NodeChange;
 use baton_model::disks::{self, AgentErasure, ERASE_STEP, ErasureRecord};
 use baton_model::json::Json;
-use baton_model::level::Feature;
 use baton_model::machine::{AgentSteps, Flow};
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::record::NodeRecord;
@@ -69,7 +68,6 @@ pub(in crate::work) fn with_raid_steps(
     // volumes of a controller, which nobody would erase then, unless it has made software RAID. A
     // site's hardware manager also has the steps that it inherits.
     let may_delete = is_owed(view)
-        && view.context.has(Feature::ErasureRecords)
         && !node.skips_disks()
         && (!found.has_own_raid_steps || disks::is_software_raid(&node.raid_config));
     match rest.iter().position(|step| name(step) == ERASE_STEP) {
@@ -136,7 +134,7 @@ pub(in crate::work) fn remember(view: NodeView<'_>, inventory: &Json) -> Option<
         .map(|disks| &*disks.known)
         .unwrap_or_default();
     let is_due = inventory["disks"].is_array() && *found != *known && !is_owed(view);
-    (is_due && view.context.has(Feature::ErasureRecords)).then_some(NodeChange::KnownDisks(found))
+    is_due.then_some(NodeChange::KnownDisks(found))
 }
 
 /// Returns the change that stores the disks before a site's own step takes the software RAID apart.
@@ -174,9 +172,6 @@ pub(in crate::work) fn warning(
 
 /// Returns the changes at the end of the step, or why an owed erasure has failed.
 pub(super) fn finish(view: NodeView<'_>, found: &AgentErasure) -> Result<Vec<NodeChange>, String> {
-    if !view.context.has(Feature::ErasureRecords) {
-        return Ok(Vec::new());
-    }
     let (node, progress) = (view.node, Progress::of(view.node, Flow::Clean));
     let begun = progress.split().0;
     let has_deleted_raid = begun

@@ -21,5 +21,5 @@ pub(super) use catalog::{await_bmc_restart, fake_failure, resolve, uses_agent};
 pub(crate) use dry_run::dry_run;
 pub(crate) use interruption::{defer_abort, has_begun, is_abort_pending, resume_error};
 pub(crate) use list::{automated, needs_agent_again, unlisted, with_offers};
-pub(super) use request::{check, request_changes, required_level, runbook_steps};
+pub(super) use request::{check, needs_long_limit, request_changes, runbook_steps};
 pub(super) use step::{AnyStep, Outcome, RamdiskRole, StepResult, StepRun};

@@ -4,12 +4,9 @@ use super::catalog::{progress_keys, resolve, rows_named};
 use super::list;
 use super::step::StepRequest;
 use baton_model::command::NodeChange;
-use baton_model::hardware::DeployInterface;
 use baton_model::json::Json;
-use baton_model::level::{self, Feature};
 use baton_model::machine::Flow;
 use baton_model::node::edit::{NodeEdit, Refused};
-use baton_model::node::live;
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{LESSEE, LESSEE_IS_AUTOMATIC, Progress, is_for_children, name};
@@ -87,24 +84,15 @@ fn check_step(flow: Flow, request: StepRequest<'_>) -> Result<(), String> {
     Err(reason.to_owned())
 }
 
-/// Returns the feature level that the cluster needs for the steps of a provision request.
-pub(in crate::work) fn required_level(
+/// Whether a step of a provision request needs the long time limit for its work.
+pub(in crate::work) fn needs_long_limit(
     node: &NodeRecord,
     verb: Verb,
     arguments: &Map<String, Value>,
-) -> u32 {
-    let Some((flow, steps)) = requested(node, verb, arguments) else {
-        return level::FIRST;
-    };
-    let definitions = steps.iter().filter_map(|step| resolve(node, flow, step));
-    let of_interface = match node.interfaces.deploy {
-        DeployInterface::Bootc => Feature::Bootc.level(),
-        DeployInterface::CustomAgent => Feature::CustomAgent.level(),
-        _ if flow == Flow::Deploy => live::required_level(node).unwrap_or(level::FIRST),
-        _ => level::FIRST,
-    };
-    definitions.fold(of_interface, |level, definition| {
-        level.max(definition.level)
+) -> bool {
+    requested(node, verb, arguments).is_some_and(|(flow, steps)| {
+        let mut definitions = steps.iter().filter_map(|step| resolve(node, flow, step));
+        definitions.any(|definition| definition.has_long_limit)
     })
 }
 

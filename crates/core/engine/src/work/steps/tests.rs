@@ -181,19 +181,14 @@ fn steps_that_nobody_can_carry_out_are_refused_by_name() {
 }
 
 #[test]
-fn a_request_needs_the_feature_level_of_its_newest_step() {
+fn a_request_with_a_job_of_the_bmc_needs_the_long_time_limit() {
     let mut node = node();
     node.interfaces.management = "redfish".into();
-    let level =
-        |steps: Value| required_level(&node, Verb::Clean, &map(json!({"clean_steps": steps})));
+    let is_long =
+        |steps: Value| needs_long_limit(&node, Verb::Clean, &map(json!({"clean_steps": steps})));
     let reset = json!({"interface": "management", "step": "reset_idrac"});
-    assert_eq!(level(json!([{"step": "reboot"}])), 1);
-    assert_eq!(level(json!([{"step": "reboot"}, reset])), 2);
-    for level in 1..=4 {
-        let change = NodeChange::require_level(level);
-        let (_, needed) = baton_model::level::in_frame(1, || serde_json::to_value(&change));
-        assert_eq!(needed, level);
-    }
+    assert!(!is_long(json!([{"step": "reboot"}])));
+    assert!(is_long(json!([{"step": "reboot"}, reset])));
 }
 
 #[test]

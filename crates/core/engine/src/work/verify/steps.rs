@@ -4,7 +4,6 @@
 use crate::work::steps::await_bmc_restart;
 use crate::work::{Action, NodeView};
 use baton_model::hardware::{ManagementInterface, PowerDriver, Slot};
-use baton_model::level::Feature;
 use baton_model::machine::Job::{self, ClearJobQueue, RestartBmc};
 use baton_model::machine::{BmcCommand, ClockSetting};
 use std::cmp::Reverse;
@@ -30,9 +29,7 @@ fn commands(view: NodeView<'_>) -> Vec<BmcCommand> {
     }
     let priority = |name: &str| settings.verify_priorities.get(name).copied();
     let mut all = Vec::new();
-    if Slot::Management.of(&node.interfaces) == "idrac-redfish"
-        && view.context.has(Feature::BmcJobs)
-    {
+    if Slot::Management.of(&node.interfaces) == "idrac-redfish" {
         for (number, (name, jobs)) in (0..).zip(IDRAC) {
             for job in jobs {
                 let command = BmcCommand::Job(Box::new((number, job.clone())));
@@ -40,7 +37,7 @@ fn commands(view: NodeView<'_>) -> Vec<BmcCommand> {
             }
         }
     }
-    if settings.verifies_clock && view.context.has(Feature::BmcClock) {
+    if settings.verifies_clock {
         let command = BmcCommand::SetClock(Box::new(ClockSetting {
             time: None,
             offset: Some("+00:00".into()),

@@ -89,7 +89,6 @@ impl Step for BootLive {
 
     fn begin(&self, run: StepRun<'_, Prepared>) -> StepResult {
         let view = run.view;
-        agent::check_level(view)?;
         if has_files_to_prepare(&run) {
             let prepare = files::prepare_live(view, false);
             return perform(Vec::from_iter(

@@ -20,7 +20,6 @@ pub(in crate::work) use fixed_jobs::await_bmc_restart;
 
 use super::step::{AnyStep, RamdiskRole, StepRequest};
 use baton_model::hardware::{self, DeployInterface, FAKE, IPMITOOL, PowerDriver, REDFISH, Slot};
-use baton_model::level::{self, Feature};
 use baton_model::machine::Flow::{self, Clean, Deploy, Service};
 use baton_model::machine::Job;
 use baton_model::node::power::PowerRequest::{Off, On, Reboot};
@@ -48,14 +47,14 @@ pub(super) static ALL: &[StepDefinition] = &[
     deploy_row("deploy.tear_down_agent", 40, RamdiskRole::ShutDown, &deploy::TearDownAgent),
     deploy_row("deploy.boot_instance", 20, RamdiskRole::Unused, &power::BootInstance),
     row("deploy.deploy", RAMDISK, &[Deploy], &deploy::BootLive).priority(100).ramdisk(RamdiskRole::Replace),
-    row("deploy.boot_agent", CUSTOM_AGENT, &[Clean], &deploy::BootRamdisk).ramdisk(RamdiskRole::Boot).needs(Feature::Qualification),
+    row("deploy.boot_agent", CUSTOM_AGENT, &[Clean], &deploy::BootRamdisk).ramdisk(RamdiskRole::Boot),
 
     row("bios.apply_configuration", REDFISH, ANY_FLOW, &ChangeBios::Apply).not_abortable(),
     row("bios.factory_reset", REDFISH, ANY_FLOW, &ChangeBios::FactoryReset).not_abortable(),
     row("management.configure_intel_speedselect", IPMITOOL, &[Deploy], &speed_select::SpeedSelect),
-    row("management.clear_event_log", REDFISH, &[Clean], &clear_log::ClearLog).needs(Feature::EventLog).only_on_request(),
-    row("management.clear_event_log", IPMITOOL, &[Clean], &clear_log::ClearLog).needs(Feature::EventLog).only_on_request(),
-    row("management.set_bmc_clock", REDFISH, &[Clean], &set_clock::SetClock).needs(Feature::BmcClock).not_abortable(),
+    row("management.clear_event_log", REDFISH, &[Clean], &clear_log::ClearLog).long_limit().only_on_request(),
+    row("management.clear_event_log", IPMITOOL, &[Clean], &clear_log::ClearLog).long_limit().only_on_request(),
+    row("management.set_bmc_clock", REDFISH, &[Clean], &set_clock::SetClock).long_limit().not_abortable(),
 
     // Firmware updates are not allowed in a deployment: Nova switches the machine off as soon as a
     // deployment fails, and at that moment the BMC may still be writing firmware.
@@ -113,9 +112,8 @@ pub(in crate::work) struct StepDefinition {
     /// request.
     pub(super) priority: u64,
     pub(super) abortable: bool,
-    /// The feature level that introduced the step. A cluster with a lower level refuses a request
-    /// with the step, because an older conductor could not take the step over.
-    pub(super) level: u32,
+    /// Whether work with this step gets the long time limit. The step enforces its own timeouts.
+    pub(super) has_long_limit: bool,
     /// If set, automated cleaning does not run this step, but the deploy agent's step of the same
     /// name.
     ///
@@ -140,7 +138,7 @@ const fn row(
         flows,
         priority: 0,
         abortable: true,
-        level: level::FIRST,
+        has_long_limit: false,
         only_on_request: false,
         ramdisk: RamdiskRole::Unused,
         step,
@@ -170,9 +168,7 @@ const fn job_row(
     step: &'static dyn AnyStep,
 ) -> StepDefinition {
     let row = row(name, REDFISH, flows, step);
-    row.needs(Feature::BmcJobs)
-        .not_abortable()
-        .only_on_request()
+    row.long_limit().not_abortable().only_on_request()
 }
 
 impl StepDefinition {
@@ -180,9 +176,11 @@ impl StepDefinition {
         Self { priority, ..self }
     }
 
-    const fn needs(self, feature: Feature) -> Self {
-        let level = feature.level();
-        Self { level, ..self }
+    const fn long_limit(self) -> Self {
+        Self {
+            has_long_limit: true,
+            ..self
+        }
     }
 
     const fn ramdisk(self, ramdisk: RamdiskRole) -> Self {

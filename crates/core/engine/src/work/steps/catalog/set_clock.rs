@@ -3,7 +3,6 @@
 use super::require_redfish;
 use crate::work::Action;
 use crate::work::steps::step::{Step, StepRequest, StepResult, StepRun, perform};
-use baton_model::level::Feature;
 use baton_model::machine::{BmcCommand, ClockSetting};
 use jiff::fmt::strtime;
 use jiff::fmt::temporal::Pieces;
@@ -21,10 +20,6 @@ impl Step for SetClock {
     }
 
     fn begin(&self, run: StepRun<'_>) -> StepResult {
-        // The runbook of automated cleaning gets here without a request that checks the level.
-        if !run.view.context.has(Feature::BmcClock) {
-            return Err("not all conductors are upgraded to a version with this step".to_owned());
-        }
         let command = BmcCommand::SetClock(Box::new(setting(&run.step["args"])?));
         perform(vec![Action::Send(command)])
     }
