@@ -24,15 +24,12 @@ const LONG: &[&str] = &["--trouble-s", "120"];
 /// The options of a round that injects each of the following faults once. Its seed is 1,
 /// which has three members.
 const ONCE: &[&str] = &["--flow-machines", "0", "--once", "--only"];
-/// The last release with the bugs that the grey failures are meant to find.
-const RELEASE_0_3: &str = "fcc05a3";
-/// The same for the storage faults.
-const RELEASE_0_4: &str = "ba382df";
 
 const HARNESS: &str = env!("CARGO_BIN_EXE_baton-chaos");
 
-/// Runs a round with the program `baton`. Returns its summary.
-fn run(baton: &Path, name: &str, seed: u64, options: &[&[&str]]) -> Value {
+/// Runs a round, which must have no violations. Returns its summary.
+fn play(name: &str, seed: u64, options: &[&[&str]]) -> Value {
+    let baton = Path::new(HARNESS).with_file_name("baton");
     // A retry must not replace the logs of the round that has failed.
     #[expect(clippy::disallowed_methods, reason = "nextest sets it")]
     let attempt = std::env::var("NEXTEST_ATTEMPT").unwrap_or_else(|_| "1".to_owned());
@@ -54,17 +51,6 @@ fn run(baton: &Path, name: &str, seed: u64, options: &[&[&str]]) -> Value {
     let mut summary: Value = serde_json::from_slice(&summary).expect("JSON");
     let round = summary["rounds"][0].take();
     assert_eq!(output.status.success(), round["violations_found"] == 0);
-    round
-}
-
-/// Runs a round, which must have no violations.
-fn play(name: &str, seed: u64, options: &[&[&str]]) -> Value {
-    let round = run(
-        &Path::new(HARNESS).with_file_name("baton"),
-        name,
-        seed,
-        options,
-    );
     assert_eq!(round["violations"], json!([]), "seed {seed}");
     round
 }
@@ -73,28 +59,6 @@ fn play(name: &str, seed: u64, options: &[&[&str]]) -> Value {
 fn play_once(name: &str, faults: &str, options: &[&str]) {
     let round = play(name, 1, &[ONCE, &[faults], options]);
     assert_eq!(round["incomplete_faults"], json!([]));
-}
-
-/// Asserts that with `release`, each of `faults` violates each of `checks`.
-fn detects(release: &str, name: &str, faults: &str, checks: &[&str]) {
-    // With a delay, that release may not even form a cluster on a loaded host.
-    let options = [faults, "--round-trip-ms", "0"];
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/released");
-    let built = Command::new(script).arg(release).output().expect("it runs");
-    assert!(built.status.success(), "{built:?}");
-    let program = String::from_utf8_lossy(&built.stdout);
-    let round = run(Path::new(program.trim_end()), name, 1, &[ONCE, &options]);
-    let violations = round["violations"].as_array().expect("a list");
-    for fault in faults.split(',') {
-        for check in checks {
-            let found = violations.iter().filter(|one| one["check"] == *check);
-            let mut texts = found.filter_map(|one| one["what"].as_str());
-            assert!(
-                texts.any(|text| text.starts_with(fault)),
-                "`{check}` missed `{fault}`: {round}"
-            );
-        }
-    }
 }
 
 #[test]
@@ -199,54 +163,6 @@ mod nightly {
             "memory",
             "memory limit,kill all",
             &["--default-snapshots", "--members", "1"],
-        );
-    }
-
-    /// Quicker: `a_leader_whose_disk_hangs`.
-    #[test]
-    #[ignore = "needs root, history"]
-    fn real_processes_checks_fire_for_a_closed_port() {
-        detects(
-            RELEASE_0_3,
-            "fire-port",
-            "closed follower port",
-            &["obeyed", "reported"],
-        );
-    }
-
-    /// Quicker: `a_leader_whose_disk_hangs`.
-    #[test]
-    #[ignore = "needs root, history"]
-    fn real_processes_checks_fire_for_wrong_clocks() {
-        detects(
-            RELEASE_0_3,
-            "fire-clocks",
-            "clock ahead,clock behind",
-            &["held"],
-        );
-    }
-
-    /// Quicker: `a_damaged_config_drive_is_repaired`.
-    #[test]
-    #[ignore = "needs root, history"]
-    fn real_processes_checks_fire_for_damaged_values() {
-        detects(
-            RELEASE_0_4,
-            "fire-values",
-            "damaged values",
-            &["repaired", "survived"],
-        );
-    }
-
-    /// Quicker: `a_damaged_config_drive_is_repaired`.
-    #[test]
-    #[ignore = "needs root, history"]
-    fn real_processes_checks_fire_for_hung_directories() {
-        detects(
-            RELEASE_0_4,
-            "fire-directories",
-            "hung directories",
-            &["obeyed"],
         );
     }
 
