@@ -174,7 +174,7 @@ mod tests {
             let add =
                 |key| json!({"op": "add", "path": format!("/driver_info/{key}"), "value": "7"});
             let request = Request::Patch(keys.iter().map(add).collect());
-            let lines = of(&ClusterState::default(), &node, &request).join("; ");
+            let lines = of(&crate::empty_state(), &node, &request).join("; ");
             assert_eq!(
                 lines.contains("ipmi_password is removed"),
                 is_removed,
@@ -197,7 +197,7 @@ mod tests {
             {"op": "add", "path": "/driver", "value": "ipmi"},
         ]);
         assert_eq!(
-            of(&ClusterState::default(), &node, &Request::Patch(patch)),
+            of(&crate::empty_state(), &node, &Request::Patch(patch)),
             [
                 r#"driver_info/ipmi_password: "******" -> "******""#,
                 r#"driver_info/ipmi_pasword: none -> "******""#,

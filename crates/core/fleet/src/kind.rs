@@ -39,7 +39,7 @@ pub trait Kind: Send + Sync {
 
     /// Returns a request that removes what would block the given one. It is sent first, and again
     /// each second until that one has a response. Its own result is ignored.
-    fn unblock(_: &Request, _: &ClusterState, _: &NodeRecord) -> Option<Request> {
+    fn unblock(_: &Request, _: &NodeRecord) -> Option<Request> {
         None
     }
 

@@ -12,7 +12,6 @@
 
 pub mod backend;
 pub mod bulk;
-mod compat;
 mod differences;
 pub mod kind;
 pub mod kinds;
@@ -22,3 +21,10 @@ pub mod qualify;
 pub mod retry;
 pub mod rollouts;
 pub mod runner;
+
+/// Returns the state of an empty cluster at the current feature level.
+#[cfg(test)]
+fn empty_state() -> baton_model::state::ClusterState {
+    use baton_model::state::{ClusterState, Stored};
+    ClusterState::restore([Stored::Level(baton_model::level::LEVEL)])
+}

@@ -2,17 +2,14 @@
 //! passes through here.
 
 use crate::backend::{Backend, Request, Response};
-use crate::compat;
 use crate::kind::{Failure, Kind, Next, Step, View};
 use crate::retry::{self, Retries, Retry};
 use baton_admin_types::{BulkLine, MachineProgress};
 use baton_model::ids::{NodeId, RequestId};
-use baton_model::level::Feature;
 use baton_model::node::edit::Refused;
 use baton_model::node::record::NodeRecord;
 use baton_model::precondition::{Confirmation, Precondition};
 use baton_model::rollout::{Guard, Machine, Status, Transition};
-use baton_model::state::ClusterState;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -42,8 +39,6 @@ pub(crate) enum Origin {
         /// `node` in the machine's lines.
         name: Box<str>,
         lines: mpsc::Sender<BulkLine>,
-        /// The records at the confirmation, if the cluster records no interventions.
-        records: Option<Arc<ClusterState>>,
     },
     Rollout {
         /// The record on which the stage is based.
@@ -242,24 +237,17 @@ impl Runner {
         let node = state.node(node).ok_or(DELETED)?;
         state.check_precondition(precondition, node)?;
         let transition = match &self.origin {
-            Origin::Client { records, .. } => {
-                if let Some(confirmed) = records.as_ref().and_then(|all| all.node(node.id)) {
-                    precondition.check(&compat::with_interventions(confirmed, node), None)?;
-                }
-                None
-            }
             Origin::Rollout { machine, .. } => next.and_then(K::stored).map(|to| Transition {
                 machine: machine.id,
                 from: machine.stage,
                 to,
             }),
-            Origin::Qualification => None,
+            Origin::Client { .. } | Origin::Qualification => None,
         };
-        let guard = Guard {
+        Ok(Some(Guard {
             precondition,
             transition,
-        };
-        Ok(state.has(Feature::Preconditions).then_some(guard))
+        }))
     }
 
     async fn send<K: Kind>(
@@ -273,9 +261,7 @@ impl Runner {
         loop {
             let unblock = {
                 let state = self.backend.state().read();
-                state
-                    .node(node)
-                    .and_then(|node| K::unblock(&request, &state, node))
+                state.node(node).and_then(|node| K::unblock(&request, node))
             };
             if let Some(request) = unblock {
                 drop(self.send_unguarded(node, request).await);
@@ -330,7 +316,7 @@ impl Runner {
 
     /// Sends the client a line of progress.
     pub fn report(&self, text: &str) {
-        if let Origin::Client { name, lines, .. } = &self.origin {
+        if let Origin::Client { name, lines } = &self.origin {
             send_progress(lines, name.clone(), text);
         }
     }

@@ -103,7 +103,7 @@ impl NodeRecord {
 
     /// Records the interventions that lead from `old` to this record. A power-off is recorded when
     /// its request is accepted, because the machine may be off already.
-    pub fn note_interventions(&mut self, old: &Self, position: u64) {
+    pub(crate) fn note_interventions(&mut self, old: &Self, position: u64) {
         let is_deployed = self.provision_state == Deploying
             && matches!(
                 old.provision_state,

@@ -61,3 +61,10 @@ pub use options::{ApiOptions, Auth};
 pub use probes::Probes;
 pub use traces::export as export_traces;
 pub use v1::routes::compatibility;
+
+/// Returns the state of an empty cluster at the current feature level.
+#[cfg(test)]
+fn empty_state() -> baton_model::state::ClusterState {
+    use baton_model::state::{ClusterState, Stored};
+    ClusterState::restore([Stored::Level(baton_model::level::LEVEL)])
+}

@@ -12,12 +12,10 @@ use crate::places::{Widening, deployments_of_site};
 use crate::runner::{BACKLOG_MAX, Origin, Runner, send_progress, send_unless_behind};
 use baton_admin_types::{BulkLine, BulkSummary, ImageProgress, MachineResult};
 use baton_model::ids::NodeId;
-use baton_model::level::Feature;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::provision::{OnProgress, Preparation};
 use baton_model::precondition::Confirmation;
 use baton_model::rollout::Counts;
-use baton_model::state::ClusterState;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use std::collections::{BTreeMap, VecDeque};
@@ -87,7 +85,6 @@ impl<T> Item<T> {
 pub struct Operation<T> {
     backend: Arc<dyn Backend>,
     confirmed: Confirmation,
-    records: Option<Arc<ClusterState>>,
     limits: Limits,
     items: Vec<Item<T>>,
     lines: mpsc::Sender<BulkLine>,
@@ -131,13 +128,10 @@ impl<T> Operation<T> {
             waiting: total,
             ..Counts::default()
         });
-        let records = backend.state().copy();
-        let records = (!records.has(Feature::Preconditions)).then(|| Arc::new(records));
         (
             Self {
                 backend,
                 confirmed,
-                records,
                 limits,
                 items,
                 lines,
@@ -254,7 +248,6 @@ impl<T> Operation<T> {
                     origin: Origin::Client {
                         name: name.clone(),
                         lines: self.lines.clone(),
-                        records: self.records.clone(),
                     },
                 };
                 let result = Box::pin(work(value, runner));

@@ -9,12 +9,10 @@ use crate::kind::{Failure, Kind, Next, Step, View};
 use crate::retry::Retries;
 use crate::runner::Runner;
 use baton_model::ids::NodeId;
-use baton_model::level::Feature;
 use baton_model::node::power::PowerRequest;
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::verdict::decide_emergency;
-use baton_model::state::ClusterState;
 
 /// The reason given in `last_error` of the interrupted work.
 pub const REASON: &str = "emergency power-off";
@@ -25,7 +23,7 @@ pub(super) struct EmergencyOff;
 /// alone that could not be switched, for example after the firmware update that was in the way.
 pub(super) async fn run(runner: &Runner, node: NodeId, kind: impl Kind) -> Result<(), Failure> {
     let result = runner.run(node, &kind).await;
-    if result.is_err() && runner.backend.state().read().has(Feature::Preconditions) {
+    if result.is_err() {
         drop(
             runner
                 .request(node, Request::EmergencyFailed, Retries::TAKEOVER)
@@ -67,7 +65,7 @@ impl Kind for EmergencyOff {
     }
 
     /// The clean-up after interrupted work can take the lock again.
-    fn unblock(_: &Request, state: &ClusterState, node: &NodeRecord) -> Option<Request> {
+    fn unblock(_: &Request, node: &NodeRecord) -> Option<Request> {
         if decide_emergency(node).is_err() {
             None
         } else if may_break(node) {
@@ -75,9 +73,7 @@ impl Kind for EmergencyOff {
         } else if node.is_locked() {
             // An ordinary power-off keeps its lock, because ending its BMC session could take
             // longer than it does.
-            state
-                .has(Feature::UpdateWait)
-                .then_some(Request::IgnoreUpdate)
+            Some(Request::IgnoreUpdate)
         } else {
             // That state refuses power requests.
             (node.provision_state == ProvisionState::CleanWait).then(|| Request::verb(Verb::Abort))

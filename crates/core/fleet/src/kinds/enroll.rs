@@ -25,7 +25,6 @@ use crate::runner::Runner;
 use baton_model::boot_report::has_port;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::NodeId;
-use baton_model::level::Feature;
 use baton_model::machine::{Call, CallResponse, Inventory, PowerReading};
 use baton_model::node::identity::names_lead_to_two_bmcs;
 use baton_model::node::provision::ProvisionState::{Enroll, InspectFailed};
@@ -147,10 +146,9 @@ impl Planner {
         node: NodeId,
         has_new_hardware: bool,
     ) -> Result<(), Failure> {
-        if self.state.read().has(Feature::SystemUuids)
-            && let Ok(Response::Machine(response)) = runner
-                .request(node, Request::Ask(Call::ReadSystemUuid), Retries::RESTART)
-                .await
+        if let Ok(Response::Machine(response)) = runner
+            .request(node, Request::Ask(Call::ReadSystemUuid), Retries::RESTART)
+            .await
             && let CallResponse::SystemUuid(Some(found)) = *response
         {
             let record = runner.record(node)?;

@@ -16,7 +16,6 @@ use baton_model::node::protection::ProtectionKind::{self, Fence};
 use baton_model::node::provision::ProvisionState::{CleanFailed, ServiceFailed};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::verdict::decide_emergency;
-use baton_model::state::ClusterState;
 
 /// Adds the protection, and powers the machine off. The protection outlasts a failed power-off,
 /// because a cluster manager may then cut the power with another device.
@@ -76,9 +75,9 @@ impl Kind for KeepOff {
 
     /// The protection comes first. Otherwise the clean-up of interrupted work could start the
     /// machine. The power-off waits for no work, even if an operator has ended the protection.
-    fn unblock(next: &Request, state: &ClusterState, node: &NodeRecord) -> Option<Request> {
+    fn unblock(next: &Request, node: &NodeRecord) -> Option<Request> {
         let is_power_off = matches!(next, Request::FenceOff | Request::EmergencyOff);
-        EmergencyOff::unblock(next, state, node).filter(|_| is_power_off)
+        EmergencyOff::unblock(next, node).filter(|_| is_power_off)
     }
 }
 
@@ -115,7 +114,7 @@ impl Kind for Unfence {
 }
 
 /// Whether baton may have had a reason of its own for maintenance since the node was fenced.
-/// Below feature level 5, the record has no room for that reason.
+/// A record from before feature level 5 has no room for that reason.
 fn needs_operator(node: &NodeRecord) -> bool {
     matches!(node.provision_state, CleanFailed | ServiceFailed)
         || node.unfinished.job

@@ -5,7 +5,6 @@ use crate::kind::{Failure, Kind, Next, Step, View, check_in_service};
 use crate::retry::Retries;
 use baton_model::disks::Effect;
 use baton_model::hardware::Provided;
-use baton_model::level::Feature;
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
@@ -78,7 +77,7 @@ impl Kind for Release {
         }
         let is_owed = node.is_protected_by(ProtectionKind::Erasure);
         // The cleaning of the undeployment can have erased the disks, and ended the protection.
-        let may_be_erased = last != Stage::Nothing && view.state.has(Feature::ErasureRecords);
+        let may_be_erased = last != Stage::Nothing;
         let must_overwrite =
             (self.overwrites && !may_be_erased || is_owed) && last < Stage::Overwriting;
         let end = |text: &str| Ok(Step::Report(text.to_owned(), Stage::Ended));
@@ -113,11 +112,7 @@ impl Kind for Release {
             return Err(Failure::skipped("it is protected"));
         }
         // The record remembers the erasure, whatever becomes of this operation.
-        if self.overwrites
-            && !is_owed
-            && last == Stage::Nothing
-            && view.state.has(Feature::Protections)
-        {
+        if self.overwrites && !is_owed && last == Stage::Nothing {
             if let Request::Provision(verb, _) = request {
                 decide(node, Initiator::Program, Action::Provision(verb)).into_result()?;
             }

@@ -7,7 +7,6 @@ use crate::kind::{Failure, Kind, Next, Step, View};
 use crate::kinds::power;
 use crate::retry::Retries;
 use baton_model::hardware::{PowerDriver, bmc_target};
-use baton_model::level::Feature;
 use baton_model::machine::BmcCommand;
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::power::{Caller, PowerRequest, PowerState};
@@ -102,8 +101,7 @@ impl Kind for Admit<'_> {
         let mut edits = vec![NodeEdit::Pin(pinned.pin), saved.edit()];
         if self.1.level > Level::Read {
             decide(node, Initiator::Program, Action::Provision(Verb::Clean)).into_result()?;
-            let protect = NodeEdit::Protect((ProtectionKind::Qualification, None));
-            edits.extend(state.has(Feature::Protections).then_some(protect));
+            edits.push(NodeEdit::Protect((ProtectionKind::Qualification, None)));
         } else if state.owner(node) == Some(me) {
             return Ok(Step::Enter(Some(saved)));
         }

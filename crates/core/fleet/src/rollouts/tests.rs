@@ -12,7 +12,7 @@ use baton_model::command::{
 };
 use baton_model::ids::{ConductorId, Incarnation, LogIndex, StartCount};
 use baton_model::ids::{NodeId, Revision, WallMs};
-use baton_model::level::{Feature, LEVEL};
+use baton_model::level::LEVEL;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::provision::ProvisionState::{Active, Available, Manageable};
@@ -84,13 +84,7 @@ impl World {
             hardware: BTreeMap::new(),
             runs: Vec::new(),
         };
-        // Even seeds run as in a cluster with conductors of baton 0.3.0.
-        let level = if seed % 2 == 1 {
-            LEVEL
-        } else {
-            Feature::Rollouts.level()
-        };
-        world.run(Command::RaiseLevel(level));
+        world.run(Command::RaiseLevel(LEVEL));
         world.run(Command::ConductorUp(ConductorUp {
             session: SESSION,
             host: "one".into(),
@@ -254,13 +248,11 @@ impl World {
                 let node = machine.selected.node;
                 let is_runbook = matches!(verb, Verb::Clean | Verb::Service);
                 let target = (verb == Verb::Clean).then_some(Manageable);
-                let mut changes = vec![
+                let changes = vec![
                     NodeChange::Asked { id, alone: true },
                     NodeChange::Provision { verb, target },
+                    NodeChange::Guard(guard.into()),
                 ];
-                if self.state.has(Feature::Preconditions) {
-                    changes.push(NodeChange::Guard(guard.into()));
-                }
                 if is_runbook && self.hardware[&node] == Hardware::RefusesRunbook {
                     self.refusal(failed(&machine, "no such step"));
                 } else if self.act(node, changes) && is_runbook {

@@ -6,7 +6,6 @@ use super::condition::{arguments, items};
 use super::fields;
 use super::template::fill;
 use crate::inspection::ports::check_field;
-use crate::level::{FIRST, Feature};
 use crate::node::capabilities::set_capability;
 use serde_json::{Map, Value};
 
@@ -52,17 +51,6 @@ pub fn check(action: &Value) -> Result<(), String> {
         Some(field) if op.ends_with("-port-attribute") => check_field(field, &Value::Null),
         Some(field) => fields::check_changeable(field),
         None => Ok(()),
-    }
-}
-
-/// Returns the feature level at which all conductors can execute an action.
-pub(super) fn level(action: &Value) -> u32 {
-    match arguments(action, ACTIONS, optional(action)) {
-        Ok((op, _)) if op == "api-call" || op.ends_with("-port-attribute") => {
-            Feature::RuleCallsAndPorts.level()
-        }
-        Ok((op, arguments)) => changed_field(&op, &arguments).map_or(FIRST, fields::level),
-        Err(_) => FIRST,
     }
 }
 

@@ -4,7 +4,6 @@ use super::pattern;
 use super::template::{INSERTED_BYTES_MAX, fill};
 use crate::driver::python;
 use crate::inspection::subnet::is_in;
-use crate::level::{FIRST, Feature};
 use serde_json::{Map, Value};
 use std::cell::Cell;
 use std::cmp::Ordering;
@@ -74,17 +73,6 @@ pub fn check(condition: &Value) -> Result<(), String> {
     match arguments.get("regex").and_then(Value::as_str) {
         Some(text) => pattern::compile(text).map(drop),
         None => Ok(()),
-    }
-}
-
-/// Returns the feature level at which all conductors can evaluate a condition.
-pub(super) fn level(condition: &Value) -> u32 {
-    let (_, arguments) = arguments(condition, OPERATORS, &["force_strings"]).unwrap_or_default();
-    let regex = arguments.get("regex").and_then(Value::as_str);
-    if regex.is_some_and(pattern::needs_translation) {
-        Feature::RulePythonPatterns.level()
-    } else {
-        FIRST
     }
 }
 

@@ -3,7 +3,6 @@
 use crate::driver::passwords;
 use crate::hardware::{ConsoleInterface, Enabled, Interfaces, Slot, compose};
 use crate::json::Json;
-use crate::level::{FIRST, Feature};
 use crate::mask::{Audience, MASK, masked, unmask};
 use crate::node::edit::NodeEdit;
 use crate::node::kept::Kept;
@@ -88,16 +87,6 @@ fn field_of(slot: Slot) -> String {
 
 fn is_interface(name: &str) -> bool {
     Slot::ALL.into_iter().any(|slot| field_of(slot) == name)
-}
-
-/// Returns the feature level at which rules can name this field in an action.
-pub(super) fn level(name: &str) -> u32 {
-    // The released versions accept a rule that sets `driver`, although it fails when it runs.
-    if name == "shard" || is_interface(name) {
-        Feature::RuleInterfaces.level()
-    } else {
-        FIRST
-    }
 }
 
 /// Checks that rules can change the field `name`.

@@ -18,7 +18,6 @@ use crate::command::PortEdit;
 use crate::hardware::Enabled;
 use crate::inspection::ports::Ports;
 use crate::json::Json;
-use crate::level::FIRST;
 use crate::machine::WebCall;
 use crate::mask::{Audience, mask};
 use crate::node::edit::NodeEdit;
@@ -30,16 +29,6 @@ use std::sync::Arc;
 
 pub use action::check as check_action;
 pub use condition::check as check_condition;
-
-/// Returns the feature level at which all conductors can run these conditions and actions.
-#[must_use]
-pub fn level(conditions: &[Value], actions: &[Value]) -> u32 {
-    let levels = conditions.iter().map(condition::level);
-    levels
-        .chain(actions.iter().map(action::level))
-        .max()
-        .unwrap_or(FIRST)
-}
 
 /// The result of applying the inspection rules.
 #[derive(Debug, PartialEq, Eq)]

@@ -30,11 +30,6 @@ pub(super) fn compile_within(text: &str, bytes_max: usize) -> Result<Regex, Stri
     })
 }
 
-/// Whether the expression can be compiled only with Python's meaning.
-pub(super) fn needs_translation(text: &str) -> bool {
-    Regex::new(text).is_err() && compile(text).is_ok()
-}
-
 /// Whether the expression searches for an opening brace.
 pub(super) fn has_literal_brace(text: &str) -> bool {
     from_python(text).contains("\\{")

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-/// A request, sent only with [`Feature::Revocations`](crate::level::Feature::Revocations).
+/// A request of another conductor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AdminCall {
     /// Cancels a fleet operation that the receiver runs for a client.

@@ -18,7 +18,6 @@ use baton_admin_types as wire;
 use baton_model::command::Command;
 use baton_model::corrections::{CorrectionsCommand, NODES_MAX};
 use baton_model::ids::{NodeId, WallMs};
-use baton_model::level::Feature;
 use baton_model::machine::Call;
 use baton_model::node::held::{Held, HoldReason};
 use baton_model::node::protection::Fault;
@@ -105,7 +104,6 @@ pub(super) async fn hold(
         let text = "A hold needs a reason, and its duration must not be zero.";
         return Err(AdminError::bad(text));
     }
-    admin.needs(Feature::Corrections, "Holding corrections")?;
     let start = admin.ports.env.clock.latest_wall();
     let until = |seconds: u32| WallMs(start.0.saturating_add(u64::from(seconds) * 1000));
     let command = CorrectionsCommand::Hold {

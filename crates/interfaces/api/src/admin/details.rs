@@ -269,7 +269,7 @@ mod tests {
         ] {
             node.last_error = Some(error.into());
             assert_eq!(
-                details(&ClusterState::default(), &node, None, &[])
+                details(&crate::empty_state(), &node, None, &[])
                     .error
                     .as_deref(),
                 Some(cause)
@@ -282,7 +282,7 @@ mod tests {
         let mut node = NodeRecord::new(NodeId::default(), "ipmi".into(), WallMs(0));
         let properties = r#"{"cpus": "16", "memory_mb": 0, "local_gb": 2, "vendor": "Acme"}"#;
         node.properties = Json::parse(properties).unwrap();
-        let found = details(&ClusterState::default(), &node, None, &[]);
+        let found = details(&crate::empty_state(), &node, None, &[]);
         assert_eq!(found.model.as_deref(), Some("Acme"));
         assert_eq!((found.cpus, found.memory_mb), (Some(16), None));
         assert_eq!(found.disk_bytes, [2 << 30]);
@@ -293,7 +293,7 @@ mod tests {
         }});
         let mut stored = Object::new(Kind::Inventory, node.id.0, WallMs(0));
         stored.body = Json::parse(&inventory.to_string()).unwrap().into();
-        let found = details(&ClusterState::default(), &node, Some(&stored), &[]);
+        let found = details(&crate::empty_state(), &node, Some(&stored), &[]);
         assert_eq!(found.model.as_deref(), Some("Acme X100"));
         assert_eq!((found.cpus, found.memory_mb), (Some(16), Some(4096)));
         assert_eq!(found.disk_bytes, [480, 960]);

@@ -13,7 +13,6 @@ use axum::extract::{Path, State};
 use baton_admin_types as wire;
 use baton_model::hardware::check_enabled;
 use baton_model::json::Json;
-use baton_model::level::Feature;
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::{Kind, runbook};
@@ -152,8 +151,6 @@ pub(super) async fn run(
     };
     let node = admin.node(&ident)?;
     let Extension(options) = options.ok_or_else(AdminError::no_api)?;
-    // Older conductors refuse to read RAID controllers for a user.
-    admin.needs(Feature::DryRuns, "A dry run")?;
     let provision = match (request.clean_steps, request.service_steps, request.runbook) {
         (Some(steps), None, None) => Provision::of_steps(Verb::Clean, steps)?,
         (None, Some(steps), None) => Provision::of_steps(Verb::Service, steps)?,

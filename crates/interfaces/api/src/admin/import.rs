@@ -12,7 +12,6 @@ use baton_admin_types as wire;
 use baton_model::command::{Command, ImportNode, Reply};
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
-use baton_model::level::Feature;
 use baton_model::mask::{Audience, mask};
 use baton_model::node::imported::INTERNAL_KEYS;
 use baton_model::node::inspected::FINDINGS_BYTES_MAX;
@@ -57,7 +56,6 @@ pub(super) async fn complete(
     body: JsonBody<wire::ImportRequest>,
 ) -> JsonResult<wire::ImportState> {
     let mut request = body.parse("the fields that `baton import` sends")?;
-    admin.needs(Feature::Imports, "A complete import")?;
     let node = admin.node(&ident)?.id;
     request
         .driver_internal_info

@@ -13,7 +13,6 @@ use axum::extract::{Path, State};
 use baton_admin_types as wire;
 use baton_model::command::{Command, Refusal, Reply as Applied};
 use baton_model::ids::{Epoch, IntentId, NodeId, WallMs};
-use baton_model::level::Feature;
 use baton_model::machine::Flow;
 use baton_model::node::intent::{Intent, IntentKind, PasswordWork};
 use baton_model::node::jobs;
@@ -45,21 +44,14 @@ impl RunningStep {
         })
     }
 
-    /// Returns the warning for an operator who breaks the lock. `level` is the cluster's feature
-    /// level, which rises only after all conductors are upgraded.
-    fn break_warning(&self, level: u32) -> Option<String> {
-        let maintenance = if Feature::UnfinishedWork.is_in(level) {
-            "Breaking the lock sets the node to maintenance, and baton does not change the \
-             machine's power state until you end the maintenance."
-        } else {
-            "Until all conductors are upgraded, you must set the node to maintenance yourself, or \
-             power sync may change the machine's power state."
-        };
+    /// Returns the warning for an operator who breaks the lock.
+    fn break_warning(&self) -> Option<String> {
         self.writes.then(|| {
             format!(
                 "The BMC may still be writing: breaking the lock does not stop the job of step {}. \
-                 {maintenance} End the maintenance only after the BMC shows that the job has \
-                 finished.",
+                 Breaking the lock sets the node to maintenance, and baton does not change the \
+                 machine's power state until you end the maintenance. End the maintenance only \
+                 after the BMC shows that the job has finished.",
                 self.name
             )
         })
@@ -103,9 +95,7 @@ pub(super) fn lock(
         }),
         provision_state: node.provision_state.as_str().into(),
         step: step.as_ref().map(|step| step.name.clone()),
-        break_warning: step
-            .as_ref()
-            .and_then(|step| step.break_warning(state.level())),
+        break_warning: step.as_ref().and_then(RunningStep::break_warning),
     }
 }
 
@@ -188,8 +178,7 @@ pub(super) async fn break_current(
             let now = state.node(node).filter(|now| is_meant(now));
             now.and_then(|now| {
                 let command = admin.ports.rules.break_lock(&state, now, reason)?;
-                let warning =
-                    RunningStep::of(now).and_then(|step| step.break_warning(state.level()));
+                let warning = RunningStep::of(now).and_then(|step| step.break_warning());
                 Some((command, warning))
             })
         };

@@ -90,7 +90,6 @@ use baton_fleet::kinds::enroll::Detector;
 use baton_fleet::rollouts::Driver;
 use baton_model::env::Env;
 use baton_model::ids::{NodeId, RequestId};
-use baton_model::level::Feature;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::admin::{AdminPeers, ReadLogs};
 use baton_model::port::cluster::{ClusterStatus, Departure, Members, Proposer};
@@ -244,18 +243,6 @@ impl Admin {
             let mut found = candidates.filter(|node| selector.matches(&state, node, now));
             found.next().filter(|_| found.next().is_none()).cloned()
         })
-    }
-
-    /// Refuses an operation until all conductors support `feature`.
-    fn needs(&self, feature: Feature, what: &str) -> Result<(), AdminError> {
-        if self.ports.state.read().has(feature) {
-            return Ok(());
-        }
-        let level = feature.level();
-        let text = format!(
-            "{what} needs feature level {level}: upgrade all conductors first. A new cluster has it a few seconds after its start."
-        );
-        Err(AdminError::conflict(text))
     }
 
     fn is_valid(&self, grant: &Grant) -> bool {

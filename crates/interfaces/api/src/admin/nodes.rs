@@ -12,7 +12,6 @@ use axum::extract::{Path, Query, State};
 use baton_admin_types as wire;
 use baton_fleet::kinds::{ACTIONS, Action};
 use baton_model::json::Json;
-use baton_model::level::Feature;
 use baton_model::machine::{Call, CallResponse, PowerReading};
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::Verb;
@@ -224,11 +223,6 @@ pub(super) async fn ignore_update(
     Path(ident): Path<String>,
 ) -> Result<Accepted, AdminError> {
     let node = admin.node(&ident)?;
-    if !admin.ports.state.read().has(Feature::UpdateWait) {
-        return Err(AdminError::conflict(
-            "Below feature level 4, nothing waits for updates.",
-        ));
-    }
     admin.request(node.id, NodeRequest::IgnoreUpdate).await?;
     Ok(Accepted)
 }

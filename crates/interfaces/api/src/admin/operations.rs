@@ -13,7 +13,6 @@ use baton_admin_types::{BulkLine, ClientOperation, Operations};
 use baton_fleet::backend::Backend as _;
 use baton_fleet::bulk::{Item, Limits, Operation};
 use baton_model::ids::ConductorId;
-use baton_model::level::Feature;
 use baton_model::port::admin::AdminCall;
 use baton_model::port::power::OperationReport;
 use baton_model::precondition::Confirmation;
@@ -73,14 +72,12 @@ pub(super) fn register(
     is_emergency: bool,
 ) {
     let ports = &caller.admin.ports;
-    // An older conductor that asks could not decode the id.
-    let has_ids = ports.state.read().has(Feature::Revocations);
     let first = OperationReport {
         kind: kind.into(),
         user: caller.login(),
         since: caller.now(),
         counts: Counts::default(),
-        id: has_ids.then(|| (ports.env.entropy.next_u64() >> 32) as u32),
+        id: Some((ports.env.entropy.next_u64() >> 32) as u32),
     };
     let cancellation = (!is_emergency).then(|| Arc::clone(&caller.cancellation));
     caller.admin.operations.lock().push(Entry {

@@ -2,7 +2,6 @@
 
 use super::{Admin, logs};
 use baton_model::ids::ConductorId;
-use baton_model::level::Feature;
 use baton_model::port::BoxFuture;
 use baton_model::port::admin::{AdminCall, AdminHandler, AdminResult, LogLines};
 use std::sync::Arc;
@@ -30,8 +29,6 @@ impl Admin {
         let Some(peers) = self.ports.peers.as_ref().filter(|_| is_other) else {
             return Arc::clone(self).handle(call).await;
         };
-        self.needs(Feature::Revocations, "This request")
-            .map_err(|error| error.text)?;
         peers
             .call_admin(to, call)
             .await

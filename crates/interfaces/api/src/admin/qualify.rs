@@ -8,7 +8,6 @@ use super::typed::{JsonBody, Lines};
 use axum::extract::Path;
 use baton_admin_types::{QualifyLine, QualifyRequest};
 use baton_fleet::qualify::{Options, Qualifier};
-use baton_model::level::Feature;
 use baton_model::qualification::Level;
 use baton_model::rollout::Counts;
 use futures_util::stream::poll_fn;
@@ -34,7 +33,6 @@ pub(super) async fn start(
     let request = body.parse(r#"{"level": "read"}"#)?;
     let options = Options::parse(&request).map_err(AdminError::bad)?;
     let admin = &caller.admin;
-    admin.needs(Feature::Qualification, "Qualification")?;
     admin.ports.proposer.barrier().await?;
     let node = admin.node(&ident)?;
     caller.check("baremetal:node:update:driver_info", &node)?;

@@ -14,7 +14,6 @@ use axum::extract::State;
 use baton_admin_types as wire;
 use baton_model::command::{Command, EditNode, Refusal, Reply as Applied};
 use baton_model::ids::{NodeId, WallMs};
-use baton_model::level::Feature;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::PowerState;
 use baton_model::node::rack::{NAME_BYTES_MAX, is_name};
@@ -90,7 +89,6 @@ pub(super) async fn assign(
             format!("The name of a rack has 1 to {NAME_BYTES_MAX} letters, digits and `-_.:/`.");
         return Err(AdminError::bad(text));
     }
-    admin.needs(Feature::Racks, "Naming racks")?;
     // Selectors ignore case, so `R1` and `r1` must be one rack.
     let rack: Option<Box<str>> = request.rack.map(|name| name.to_lowercase().into());
     admin.ports.proposer.barrier().await?;

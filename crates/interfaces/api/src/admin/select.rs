@@ -687,7 +687,7 @@ mod tests {
         node.driver_info = Json::parse("{\"ipmi_address\": \"10.3.4.17\"}").expect("JSON");
         let fits = |text: &str| {
             let selector = Matcher::parse(text).expect(text);
-            selector.matches(&ClusterState::default(), &node, WallMs(600_000))
+            selector.matches(&crate::empty_state(), &node, WallMs(600_000))
         };
         for text in [
             "",

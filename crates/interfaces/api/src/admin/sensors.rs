@@ -7,7 +7,6 @@ use crate::http::out::time;
 use axum::extract::{Path, State};
 use baton_admin_types as wire;
 use baton_model::hardware::PowerDriver;
-use baton_model::level::Feature;
 use baton_model::machine::{Call, CallResponse, Measure, SensorReport, SensorSource, Unit};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::{NodeRequest, NodeResponse};
@@ -16,9 +15,6 @@ use baton_model::port::node::{NodeRequest, NodeResponse};
 async fn fetch_report(admin: &Admin, node: &NodeRecord) -> Result<SensorReport, Box<str>> {
     if !PowerDriver::of(node).has_bmc() {
         return Err("the node has no BMC".into());
-    }
-    if !admin.ports.state.read().has(Feature::Sensors) {
-        return Err("sensors are shown once all conductors are upgraded".into());
     }
     let request = NodeRequest::Ask(Call::ReadSensors(SensorSource::All));
     let pending = admin.request(node.id, request);

@@ -419,7 +419,7 @@ mod tests {
             system: serde_json::from_value(json!({"token": "a"})).unwrap(),
             ..NodeRecord::default()
         };
-        let (state, reported) = (ClusterState::default(), Reported::default());
+        let (state, reported) = (crate::empty_state(), Reported::default());
         let is_reported = |minutes: u64| {
             let found = findings(&state, &node, &reported, WallMs(minutes * 60_000));
             found

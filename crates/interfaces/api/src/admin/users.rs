@@ -15,7 +15,6 @@ use axum::http::StatusCode;
 use baton_admin_types::{self as wire, Role};
 use baton_model::command::{Command, Refusal, Reply};
 use baton_model::ids::WallMs;
-use baton_model::level::Feature;
 use baton_model::object::revocation::Revoked;
 use baton_model::object::user::check_not_last_admin;
 use baton_model::object::{Kind, Object, ObjectCommand};
@@ -191,13 +190,8 @@ pub(super) async fn add(
         project,
     } = body.parse(r#"{"name": "<name>", "role": "reader"}"#)?;
     let users = users(&admin, &identity).await?;
-    admin.needs(Feature::Users, "Adding users")?;
-    if expires_in_s.is_some() {
-        admin.needs(Feature::Revocations, "An expiry")?;
-    }
     check_name("user", &name)?;
     if let Some(project) = &project {
-        admin.needs(Feature::ProjectUsers, "A user of a project")?;
         check_name("project", project)?;
     }
     if role == Role::Other {
@@ -268,7 +262,6 @@ pub(super) async fn revoke(
         Err(missing) => {
             let mut others = file_users(&caller).await.into_iter();
             let user = others.find(|user| *user.name == name).ok_or(missing)?;
-            admin.needs(Feature::Revocations, "Revoking a user of a file")?;
             let index = ports.cluster.report().applied;
             (
                 user,

@@ -5,7 +5,6 @@ use crate::http::identity::users::NAME_CHARS_MAX;
 use baton_model::authority::authors::is_internal;
 use baton_model::command::{Command, UserAction};
 use baton_model::ids::NodeId;
-use baton_model::level::Feature;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::protection::ProtectionKind as Kind;
 use baton_model::object::ObjectCommand;
@@ -15,19 +14,14 @@ use std::collections::BTreeSet;
 
 /// Adds the user to a command that changes a node, or an object of one.
 pub(crate) fn command(state: &StateView, user: Option<&str>, command: Command) -> Command {
-    match action(state, user, || describe(state, &command)) {
+    match action(user, || describe(state, &command)) {
         Some(action) => Command::Attributed((action, Box::new(command))),
         None => command,
     }
 }
 
 /// Adds the user to a request that changes a machine.
-pub(crate) fn request(
-    state: &StateView,
-    user: Option<&str>,
-    node: NodeId,
-    request: NodeRequest,
-) -> NodeRequest {
+pub(crate) fn request(user: Option<&str>, node: NodeId, request: NodeRequest) -> NodeRequest {
     let asked = match &request {
         NodeRequest::Power { request, .. } | NodeRequest::PacedPower((request, _)) => {
             request.as_str()
@@ -36,21 +30,17 @@ pub(crate) fn request(
         NodeRequest::Command(command) => command.operation(),
         _ => return request,
     };
-    match action(state, user, || {
-        Some((node, format!("requested \"{asked}\"")))
-    }) {
+    match action(user, || Some((node, format!("requested \"{asked}\"")))) {
         Some(action) => NodeRequest::Attributed(Box::new((action, request))),
         None => request,
     }
 }
 
 fn action(
-    state: &StateView,
     user: Option<&str>,
     describe: impl FnOnce() -> Option<(NodeId, String)>,
 ) -> Option<UserAction> {
-    let user = user.filter(|_| state.read().has(Feature::Users))?;
-    let user: Box<str> = user.chars().take(NAME_CHARS_MAX).collect();
+    let user: Box<str> = user?.chars().take(NAME_CHARS_MAX).collect();
     let (node, done) = describe()?;
     // A list of the history has only `event`, unless the client asks for details.
     let event = format!("{user} {done}.").into();
@@ -62,9 +52,7 @@ fn describe(state: &StateView, command: &Command) -> Option<(NodeId, String)> {
     let (verb, object) = match command {
         Command::NodeCreate(node) => return Some((node.id, "created the node".to_owned())),
         Command::NodeEdit(edit) => return Some((edit.node, describe_edits(&edit.edits)?)),
-        Command::NodeDelete(delete) if state.read().has(Feature::Removals) => {
-            return Some((delete.node, "deleted the node".to_owned()));
-        }
+        Command::NodeDelete(delete) => return Some((delete.node, "deleted the node".to_owned())),
         Command::LockBreak(lock) => return Some((lock.node, "broke the lock".to_owned())),
         Command::Object(ObjectCommand::Create(object)) => ("created", &**object),
         Command::Object(ObjectCommand::Replace { object, .. }) => ("changed", &**object),

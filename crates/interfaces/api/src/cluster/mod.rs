@@ -389,7 +389,7 @@ impl Cluster {
             // attach.
             id.0 = format!("{id}-detach").into();
         }
-        let request = attribution::request(&self.state, call.user.as_deref(), node.id, request);
+        let request = attribution::request(call.user.as_deref(), node.id, request);
         let request = request.guarded(call.guard);
         Ok(self.nodes.request(node.id, id, request).await?)
     }

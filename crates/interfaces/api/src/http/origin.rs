@@ -10,7 +10,6 @@ use crate::cluster::Cluster;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use baton_model::inspection::subnet::is_in;
-use baton_model::level::Feature;
 use std::convert::Infallible;
 use std::net::IpAddr;
 
@@ -28,15 +27,11 @@ pub(crate) struct Origin {
 impl Origin {
     /// Whether the request's source is accepted for a deploy agent. If `agent_networks` is set, the
     /// caller's address must be in one of those networks. Otherwise requests to the deploy listener
-    /// are always accepted. Requests to the API port are accepted too, unless both of these hold:
-    /// - The API uses Keystone, so tenants' projects can use that port.
-    /// - All conductors are upgraded (the cluster has feature level 3), so no older conductor still
-    ///   accepts agents on that port.
+    /// are always accepted. Requests to the API port are accepted too, unless the API uses
+    /// Keystone, so that tenants' projects can use that port.
     pub(crate) fn may_be_agent(self, cluster: &Cluster) -> bool {
         let options = cluster.options();
-        let is_api_closed =
-            options.auth.has_projects() && cluster.state().has(Feature::AgentsOffApiPort);
-        self.is_accepted(&options.agent_networks, is_api_closed)
+        self.is_accepted(&options.agent_networks, options.auth.has_projects())
     }
 
     /// Returns the caller's address, for messages.

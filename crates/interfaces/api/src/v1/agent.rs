@@ -22,7 +22,6 @@ use baton_model::command::Command;
 use baton_model::ids::NodeId;
 use baton_model::inspection::report;
 use baton_model::json::{Json, members};
-use baton_model::level::Feature;
 use baton_model::machine::Inventory;
 use baton_model::mask::{Audience, MASK, mask};
 use baton_model::nic;
@@ -357,15 +356,7 @@ fn has_port(cluster: &Cluster, found: &Inventory) -> bool {
 
 async fn keep_report(cluster: &Cluster, node: &NodeRecord, call: &Call) -> Result<(), ApiError> {
     let collected = report::storable_data(collected(&call.body));
-    // The feature level is the version of the cluster's data format. It stays below 2 while some
-    // conductors run an older version of baton. In that case the agent's report is not stored, and
-    // the inspection continues without the report.
-    let is_taken = {
-        let state = cluster.state();
-        state.has(Feature::InspectionReports)
-            && report::merge_report(&state, node, &collected).is_some()
-    };
-    if !is_taken {
+    if report::merge_report(&cluster.state(), node, &collected).is_none() {
         return Ok(());
     }
     let change = Change {

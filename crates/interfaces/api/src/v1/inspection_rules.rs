@@ -11,7 +11,7 @@ use crate::resource::form::{Form, list, show, unexpected_key};
 use crate::resource::item::{Editable, Item};
 use crate::resource::table::{Detail, ItemEdit, Resource, actions};
 use axum::http::StatusCode;
-use baton_model::inspection_rules::{check_action, check_condition, level};
+use baton_model::inspection_rules::{check_action, check_condition};
 use baton_model::object::Kind;
 use serde_json::{Map, Value};
 
@@ -64,15 +64,6 @@ fn check(edit: &mut ItemEdit<'_>) -> Result<(), ApiError> {
     if !priority.is_none_or(|priority| PRIORITIES.contains(&priority)) {
         return Err(ApiError::bad(
             "Priority must be between 0 and 9999 for user-defined rules.",
-        ));
-    }
-    let [conditions, actions] = ["conditions", "actions"].map(|name| {
-        let list = edit.after.get(name).and_then(Value::as_array);
-        list.map_or(&[][..], Vec::as_slice)
-    });
-    if level(conditions, actions) > edit.cluster.state().level() {
-        return Err(ApiError::bad(
-            "The rule has an action, a field or a regular expression that can be used once all conductors are upgraded.",
         ));
     }
     let is_sensitive =

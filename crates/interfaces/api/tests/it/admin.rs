@@ -529,11 +529,10 @@ async fn the_reference_page_lists_each_openapi_path() {
 
 #[tokio::test]
 async fn the_feature_level_of_the_cluster_can_be_behind_that_of_a_member() {
-    let world = World::new();
-    let raised = world.cluster.propose(Command::RaiseLevel(2)).await;
-    raised.expect("committed");
+    let former = baton_model::level::LEVEL - 1;
+    let world = World::at_level(former, baton_api::Policy::default(), |_| {});
     let members = get(&admin(&world), "/admin/v1/members").await;
-    assert_eq!(members["feature_level"], 2);
+    assert_eq!(members["feature_level"], former);
     let own = &members["members"][0];
     assert_eq!(own["feature_level"], baton_model::level::LEVEL);
 }

@@ -5,7 +5,7 @@ use crate::world::World;
 use axum::http::Method;
 use baton_api::DeployListener;
 use baton_model::authority::authors::record_inspection_author;
-use baton_model::command::{Command, NodeChange};
+use baton_model::command::NodeChange;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
 use baton_model::node::edit::NodeEdit;
@@ -36,7 +36,6 @@ async fn a_lookup_returns_only_the_settings_that_baton_decides() {
 async fn a_lookup_shows_no_secret_and_gives_the_token_once_at_the_listener_for_machines() {
     let world =
         world_with_policy_and_options("{}", |options| options.restrict_lookup = false).await;
-    world.cluster.apply(Command::RaiseLevel(3));
     let node = json!({
         "driver": "ipmi", "boot_interface": "ipxe",
         "properties": {"root_device": {"name": "/dev/sdb"}, "inject_files": ["of-blue"]},
@@ -81,7 +80,6 @@ async fn the_port_of_the_api_takes_no_inspection_data_where_projects_reach_it() 
         options.discovery_driver = Some("ipmi".into())
     })
     .await;
-    world.cluster.apply(Command::RaiseLevel(3));
     let data = json!({"inventory": {"interfaces": [{"name": "eth0", "mac_address": "52:54:00:00:00:01"}], "memory": {"physical_mb": 4096}}});
     let path = "/v1/continue_inspection";
     world.post(path, data.clone()).await.expect(404);
@@ -93,37 +91,32 @@ async fn the_port_of_the_api_takes_no_inspection_data_where_projects_reach_it() 
 }
 
 #[tokio::test]
-async fn agents_can_call_the_port_of_the_api_without_keystone_and_during_an_upgrade() {
+async fn agents_can_call_the_port_of_the_api_without_keystone() {
     let change = |options: &mut baton_api::ApiOptions| {
         options.restrict_lookup = false;
         options.discovery_driver = Some("ipmi".into());
     };
-    for (world, level) in [
-        (World::with(change), 3),
-        (world_with_policy_and_options("{}", change).await, 2),
-    ] {
-        world.cluster.apply(Command::RaiseLevel(level));
-        let data = json!({"inventory": {"interfaces": [{"name": "eth0", "mac_address": "52:54:00:00:00:01"}], "memory": {"physical_mb": 4096}}});
-        world
-            .post("/v1/continue_inspection", data)
-            .await
-            .expect(200);
+    let world = World::with(change);
+    let data = json!({"inventory": {"interfaces": [{"name": "eth0", "mac_address": "52:54:00:00:00:01"}], "memory": {"physical_mb": 4096}}});
+    world
+        .post("/v1/continue_inspection", data)
+        .await
+        .expect(200);
 
-        let node = json!({"driver": "ipmi", "boot_interface": "ipxe"});
-        let made = request_as(&world, ADMIN, Method::POST, "/v1/nodes", node).await;
-        let made = made.expect(201).json();
-        let id = made["uuid"].as_str().expect("a text");
-        let boot = r#"{"agent_secret_token": "of-the-agent", "agent_boot": {}}"#;
-        let boot = NodeChange::InternalInfo(Json::parse(boot).expect("an object"));
-        world
-            .cluster
-            .act(NodeId(id.parse().expect("a uuid")), vec![boot]);
-        let found = world.get(&format!("/v1/lookup?node_uuid={id}")).await;
-        assert_eq!(
-            found.expect(200).json()["config"]["agent_token"],
-            "of-the-agent"
-        );
-    }
+    let node = json!({"driver": "ipmi", "boot_interface": "ipxe"});
+    let made = request_as(&world, ADMIN, Method::POST, "/v1/nodes", node).await;
+    let made = made.expect(201).json();
+    let id = made["uuid"].as_str().expect("a text");
+    let boot = r#"{"agent_secret_token": "of-the-agent", "agent_boot": {}}"#;
+    let boot = NodeChange::InternalInfo(Json::parse(boot).expect("an object"));
+    world
+        .cluster
+        .act(NodeId(id.parse().expect("a uuid")), vec![boot]);
+    let found = world.get(&format!("/v1/lookup?node_uuid={id}")).await;
+    assert_eq!(
+        found.expect(200).json()["config"]["agent_token"],
+        "of-the-agent"
+    );
 }
 
 const MAC: &str = "52:54:00:00:00:01";
@@ -154,11 +147,7 @@ async fn reports(world: &World, node: NodeId) -> Vec<String> {
     let mut requests = world.owner.requests.lock().expect("not poisoned");
     let own = requests.extract_if(.., |(to, ..)| *to == node);
     own.filter_map(|(.., request)| match request {
-        NodeRequest::Observed(entry) => {
-            let parsed = baton_model::compat::texts::entry(entry.text());
-            assert_eq!(parsed, entry, "older conductors get only the text");
-            Some(entry.text().into())
-        }
+        NodeRequest::Observed(entry) => Some(entry.text().into()),
         _ => None,
     })
     .collect()

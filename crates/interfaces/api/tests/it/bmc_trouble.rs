@@ -29,7 +29,6 @@ async fn selects_one(api: &AdminApi, entry: &Value) -> bool {
 #[tokio::test]
 async fn the_use_of_the_previous_password_is_shown_and_the_password_is_not() {
     let world = World::new();
-    world.cluster.apply(Command::RaiseLevel(3));
     let info = json!({"ipmi_address": "192.0.2.1", "ipmi_password": "first-secret"});
     let node = json!({"driver": "ipmi", "name": "one", "driver_info": info});
     let node = world.post("/v1/nodes", node).await.expect(201).json();

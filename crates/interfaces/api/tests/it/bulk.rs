@@ -5,14 +5,12 @@ use crate::auth::{basic, users};
 use crate::policies;
 use crate::world::World;
 use axum::body::Bytes;
-use axum::http::{Method, Request, StatusCode};
-use axum::response::IntoResponse as _;
+use axum::http::{Method, Request};
 use baton_api::{Auth, ServeOptions, handle_admin_request, serve};
 use baton_cli::FleetCommand;
 use baton_model::command::{Command, EditNode, NodeChange};
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
-use baton_model::level::LEVEL;
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::held::{Held, HoldReason};
 use baton_model::node::power::{PowerRequest, PowerState};
@@ -32,11 +30,9 @@ struct Line {
     command: FleetCommand,
 }
 
-/// Returns a cluster with the nodes `n1` to `n9`. `level` is its feature level, the version of the
-/// cluster's data format.
-pub(crate) async fn fleet(level: u32) -> (World, Vec<NodeId>) {
+/// Returns a cluster with the nodes `n1` to `n9`.
+pub(crate) async fn fleet() -> (World, Vec<NodeId>) {
     let world = World::new();
-    world.cluster.apply(Command::RaiseLevel(level));
     let mut nodes = Vec::new();
     for number in 1..=9 {
         nodes.push(world.enroll(&format!("n{number}")).await);
@@ -47,21 +43,12 @@ pub(crate) async fn fleet(level: u32) -> (World, Vec<NodeId>) {
 /// Runs a `baton` command line. Returns the output, the warnings and the error in one string;
 /// warnings and the error are marked by a prefix.
 pub(crate) async fn baton(world: &World, line: &str) -> String {
-    baton_with(world, line, true).await
-}
-
-async fn baton_with(world: &World, line: &str, has_bulk_actions: bool) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("bound").to_string();
     let (operators, api) = (admin(world), world.api.clone());
     let respond = move |request: Request<Incoming>| {
         let (operators, api) = (operators.clone(), api.clone());
-        async move {
-            if !has_bulk_actions && request.uri().path().contains("/bulk/") {
-                return (StatusCode::NOT_FOUND, r#"{"error":"Unknown path."}"#).into_response();
-            }
-            handle_admin_request(&operators, &api, true, request).await
-        }
+        async move { handle_admin_request(&operators, &api, true, request).await }
     };
     let options = ServeOptions::default();
     let server = tokio::spawn(serve(listener, respond, options, std::future::pending()));
@@ -120,32 +107,30 @@ pub(crate) async fn post(
 }
 
 #[tokio::test]
-async fn machines_in_maintenance_are_switched_by_name_only_with_old_and_new_conductors() {
-    for has_bulk_actions in [true, false] {
-        let (world, _) = fleet(LEVEL).await;
-        set_maintenance(&world, "n2").await;
-        let run = async |line| baton_with(&world, line, has_bulk_actions).await;
-        let skipped = "warning: skipped machines in maintenance or with a leak: 1; name a machine to include it";
-        assert_eq!(
-            run("power on n[1-3] --dry-run").await,
-            format!("{skipped}\nn1\nn3\n2 machines; nothing was changed")
-        );
-        assert_eq!(names(&world, "power=on").await, "");
-        assert_eq!(
-            run("power on n[1-3] --yes").await,
-            format!("{skipped}\n2 of 2 machines succeeded")
-        );
-        assert_eq!(names(&world, "power=on").await, "n1 n3");
-        let warning = has_bulk_actions.then_some("warning: n2: it is in maintenance: no reason\n");
-        let expected = format!("{}1 of 1 machines succeeded", warning.unwrap_or_default());
-        assert_eq!(run("power on n2").await, expected);
-        assert_eq!(run("power on x*").await, "error: no node matches `x*`");
-    }
+async fn machines_in_maintenance_are_switched_by_name_only() {
+    let (world, _) = fleet().await;
+    set_maintenance(&world, "n2").await;
+    let run = async |line| baton(&world, line).await;
+    let skipped =
+        "warning: skipped machines in maintenance or with a leak: 1; name a machine to include it";
+    assert_eq!(
+        run("power on n[1-3] --dry-run").await,
+        format!("{skipped}\nn1\nn3\n2 machines; nothing was changed")
+    );
+    assert_eq!(names(&world, "power=on").await, "");
+    assert_eq!(
+        run("power on n[1-3] --yes").await,
+        format!("{skipped}\n2 of 2 machines succeeded")
+    );
+    assert_eq!(names(&world, "power=on").await, "n1 n3");
+    let expected = "warning: n2: it is in maintenance: no reason\n1 of 1 machines succeeded";
+    assert_eq!(run("power on n2").await, expected);
+    assert_eq!(run("power on x*").await, "error: no node matches `x*`");
 }
 
 /// Returns a cluster whose node `n1` has a protection.
 async fn protected(kind: ProtectionKind) -> World {
-    let (world, nodes) = fleet(LEVEL).await;
+    let (world, nodes) = fleet().await;
     world.cluster.apply(Command::NodeEdit(EditNode {
         node: nodes[0],
         expect: None,
@@ -181,22 +166,22 @@ async fn nova_starts_no_leaking_machine_even_if_baton_does_not_notify_it() {
 }
 
 #[tokio::test]
-async fn starts_are_paced_once_all_conductors_know_how() {
-    for level in [2, LEVEL] {
-        let (world, _) = fleet(level).await;
-        assert_eq!(
-            baton(&world, "power on n1").await,
-            "1 of 1 machines succeeded"
-        );
-        let request = world.owner.requests.lock().expect("fine").pop();
-        let is_paced = request.expect("one").2 == NodeRequest::PacedPower((PowerRequest::On, None));
-        assert_eq!(is_paced, level == LEVEL);
-    }
+async fn starts_are_paced() {
+    let (world, _) = fleet().await;
+    assert_eq!(
+        baton(&world, "power on n1").await,
+        "1 of 1 machines succeeded"
+    );
+    let request = world.owner.requests.lock().expect("fine").pop();
+    assert_eq!(
+        request.expect("one").2,
+        NodeRequest::PacedPower((PowerRequest::On, None))
+    );
 }
 
 #[tokio::test]
 async fn an_action_stops_after_too_many_failures_and_an_emergency_does_not() {
-    let (world, _) = fleet(LEVEL).await;
+    let (world, _) = fleet().await;
     *world.owner.injected_error.lock().expect("fine") = Some(Refused::new(403, "no").into());
     assert_eq!(
         baton(&world, "power off * -y --at-once 1 --failures 1").await,
@@ -209,7 +194,7 @@ async fn an_action_stops_after_too_many_failures_and_an_emergency_does_not() {
 
 #[tokio::test]
 async fn a_failed_request_is_no_success_because_the_record_has_the_state() {
-    let (world, nodes) = fleet(LEVEL).await;
+    let (world, nodes) = fleet().await;
     let error = "Failed to change power state to 'power off': the BMC does not respond";
     let changes = vec![NodeChange::LastError(Some(error.into()))];
     world.cluster.act(nodes[0], changes);
@@ -219,7 +204,7 @@ async fn a_failed_request_is_no_success_because_the_record_has_the_state() {
 
 #[tokio::test]
 async fn an_emergency_reaches_all_machines_but_those_that_it_would_damage() {
-    let (world, nodes) = fleet(LEVEL).await;
+    let (world, nodes) = fleet().await;
     set_maintenance(&world, "n1").await;
     let firmware = json!({"interface": "firmware", "step": "update", "bmc_jobs": {}});
     let erase = json!({"interface": "deploy", "step": "erase_devices"});
@@ -249,7 +234,7 @@ async fn an_emergency_reaches_all_machines_but_those_that_it_would_damage() {
 
 #[tokio::test]
 async fn a_limit_shortens_the_list_but_not_the_counts_or_the_digest() {
-    let (world, _) = fleet(LEVEL).await;
+    let (world, _) = fleet().await;
     let api = admin(&world);
     let listed = get(&api, "/admin/v1/fleet?select=n[1-5]&limit=2").await;
     assert_eq!([&listed["total"], &listed["matching"]], [9, 5]);
@@ -265,7 +250,7 @@ async fn a_limit_shortens_the_list_but_not_the_counts_or_the_digest() {
 
 #[tokio::test]
 async fn an_action_takes_no_other_nodes_than_were_confirmed() {
-    let (world, _) = fleet(LEVEL).await;
+    let (world, _) = fleet().await;
     let preview = get(&admin(&world), "/admin/v1/bulk/on?select=n*").await;
     world.enroll("new").await;
     let body = json!({"select": "n*", "digest": preview["digest"]});
@@ -311,7 +296,7 @@ async fn an_emergency_breaks_no_lock_for_a_caller_who_may_not_switch_the_machine
     .await;
     let id = created.expect(201).json()["uuid"].take();
     let id = NodeId(id.as_str().expect("a text").parse().expect("a UUID"));
-    world.cluster.lock(id);
+    world.cluster.begin_verifying(id);
     for (name, value, stays_locked) in [
         ("x-auth-token", "reader", true),
         ("x-auth-token", "member,reader", false),
@@ -328,7 +313,7 @@ async fn an_emergency_breaks_no_lock_for_a_caller_who_may_not_switch_the_machine
 
 #[tokio::test]
 async fn racks_are_named_listed_and_selected() {
-    let (world, _) = fleet(LEVEL).await;
+    let (world, _) = fleet().await;
     assert_eq!(
         baton(&world, "rack set R1 n[1-4]").await,
         "4 nodes are in rack r1"
@@ -345,10 +330,6 @@ async fn racks_are_named_listed_and_selected() {
             .await
             .starts_with("error: ")
     );
-    let (old, _) = fleet(2).await;
-    for line in ["rack set r1 n1", "corrections hold --reason work"] {
-        assert!(baton(&old, line).await.contains("needs feature level 3"));
-    }
 }
 
 /// Returns a fleet in which `n1` to `n5` are held: each machine is unexpectedly off, and baton
@@ -358,7 +339,7 @@ async fn racks_are_named_listed_and_selected() {
 /// change at once. `n4` also has a fault. `n5` is held because its power state differs from that in
 /// a restored backup.
 async fn held_fleet() -> World {
-    let (world, nodes) = fleet(LEVEL).await;
+    let (world, nodes) = fleet().await;
     for (number, node) in (1..=5).zip(nodes) {
         world.power(node, PowerState::Off);
         let held = Held {

@@ -82,7 +82,6 @@ async fn the_compute_service_may_not_undo_a_change_that_it_has_not_heard_of() {
 #[tokio::test]
 async fn the_compute_service_sees_no_change_before_it_hears_of_it() {
     let world = World::with(|options| options.compute_user = Some("nova".into()));
-    world.cluster.apply(Command::RaiseLevel(2));
     let (node, _) = on_instance(&world).await;
     world.cluster.act(node, change(PowerState::Off));
     let shown = async |user: &str, path: &str| {
@@ -204,7 +203,6 @@ async fn operators_see_what_was_told_what_waits_and_what_is_dead_and_decide_abou
 #[tokio::test]
 async fn nova_is_recognised_at_a_held_node_without_compute_user() {
     let world = World::with(|_| {});
-    world.cluster.apply(Command::RaiseLevel(3));
     let (node, _) = on_instance(&world).await;
     world.cluster.act(node, change(PowerState::On));
     let held = Held {
@@ -240,7 +238,6 @@ async fn nova_stops_a_held_machine_only_after_it_has_recorded_the_start() {
         (Some(Delivery::Accepted), StatusCode::ACCEPTED),
     ] {
         let world = World::with(|_| {});
-        world.cluster.apply(Command::RaiseLevel(4));
         let (node, instance) = on_instance(&world).await;
         let held = Held::new(PowerState::Off, HoldReason::Brake, WallMs(0));
         let (state, cause, notify) = (Some(PowerState::On), PowerCause::Sync, outcome.is_some());
@@ -279,10 +276,9 @@ async fn nova_stops_a_held_machine_only_after_it_has_recorded_the_start() {
     }
 }
 
-/// A node of level 8 whose machine is in this state, and whose last event Nova has accepted.
+/// A node whose machine is in this state, and whose last event Nova has accepted.
 async fn known_to_nova(compute_user: Option<&str>, state: PowerState) -> (World, NodeId) {
     let world = World::with(|options| options.compute_user = compute_user.map(Into::into));
-    world.cluster.apply(Command::RaiseLevel(8));
     let (node, instance) = on_instance(&world).await;
     world.cluster.act(node, change(state));
     let seq = world
@@ -444,7 +440,6 @@ async fn without_compute_user_a_start_after_a_stop_by_the_comparison_is_that_of_
 #[tokio::test]
 async fn without_notifications_nova_is_not_asked() {
     let world = World::with(|options| options.notifies_compute = false);
-    world.cluster.apply(Command::RaiseLevel(8));
     let (node, _) = on_instance(&world).await;
     world.power(node, PowerState::On);
     assert_eq!(
@@ -455,10 +450,14 @@ async fn without_notifications_nova_is_not_asked() {
 
 #[tokio::test]
 async fn a_stop_from_before_level_8_outlasts_a_silent_bmc() {
-    let world = World::with(|options| options.compute_user = Some("nova".into()));
+    let world = World::at_level(7, baton_api::Policy::default(), |options| {
+        options.compute_user = Some("nova".into())
+    });
     let (node, _) = on_instance(&world).await;
     world.cluster.act(node, change(PowerState::Off));
-    world.cluster.apply(Command::RaiseLevel(8));
+    world
+        .cluster
+        .apply(Command::RaiseLevel(baton_model::level::LEVEL));
     for state in [None, Some(PowerState::On)] {
         let (cause, notify) = (PowerCause::Sync, false);
         world.cluster.act(

@@ -11,9 +11,8 @@ use baton_model::command::{
 };
 use baton_model::ids::{LogIndex, NodeId};
 use baton_model::image_facts::ImageFacts;
-use baton_model::level::LEVEL;
 use baton_model::node::edit::NodeEdit;
-use baton_model::node::power::{PowerCause, PowerState};
+use baton_model::node::power::PowerState;
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
@@ -89,7 +88,7 @@ fn fail(world: &World, node: NodeId, verb: Verb) {
 
 #[tokio::test]
 async fn a_machine_is_deployed_once_and_overwritten_only_on_request() {
-    let (world, _) = fleet(LEVEL).await;
+    let (world, _) = fleet().await;
     let one = json!({"image": "https://h/one"});
     assert_eq!(deploy(&world, "n1", one.clone()).await["done"], 1);
     let all = [Verb::Manage, Verb::Inspect, Verb::Provide, Verb::Deploy];
@@ -137,7 +136,7 @@ async fn machines_of_others_are_left_alone_and_do_not_stop_the_rest() {
 
 #[tokio::test]
 async fn no_machine_is_touched_for_a_wrong_image_or_address_or_in_a_dry_run() {
-    let (world, _) = fleet(LEVEL).await;
+    let (world, _) = fleet().await;
     let summary = deploy(&world, "n[1-3]", json!({"image": "https://h/missing"})).await;
     assert_eq!(summary["causes"][0]["cause"], "no such image");
     assert_eq!(summary["failed"], 3);
@@ -199,11 +198,12 @@ async fn what_would_fail_or_harm_others_is_refused_before_a_disk_is_erased() {
     maintenance.expect(202);
     let one = json!({"image": "https://h/one"});
     world.enroll("rebuilt").await;
-    deploy(&world, "rebuilt", one.clone()).await;
+    deploy(&world, "rebuilt", json!({"image": "https://h/two"})).await;
+    // The machine runs its old image until the rebuild.
     set(
         "rebuilt",
         "/instance_info/image_source",
-        json!("https://h/two"),
+        json!("https://h/one"),
     )
     .await;
     verbs(&world);
@@ -232,7 +232,7 @@ async fn a_machine_with_a_disallowed_boot_mode_is_not_erased() {
 
 #[tokio::test]
 async fn overwrite_erases_only_the_instances_of_the_preview() {
-    let (world, _) = fleet(LEVEL).await;
+    let (world, _) = fleet().await;
     world.node_after("a", &["manage", "adopt"]).await;
     world.node_after("b", &["manage"]).await;
     let preview = get(&admin(&world), "/admin/v1/bulk/deploy?select=a+b").await;
@@ -260,7 +260,7 @@ async fn overwrite_erases_only_the_instances_of_the_preview() {
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_canary_stops_a_detached_deployment_and_a_skipped_machine_does_not() {
-    let (world, _) = fleet(LEVEL).await;
+    let (world, _) = fleet().await;
     world
         .put("/v1/nodes/n1/maintenance", json!({}))
         .await
@@ -330,7 +330,6 @@ async fn a_deployment_widens_after_a_success_and_not_after_a_failure() {
     ] {
         for detach in [false, true] {
             let world = World::with(|options| options.limits.concurrent_deploy = 5);
-            world.cluster.apply(Command::RaiseLevel(LEVEL));
             world.enroll("a").await;
             if !is_sound {
                 let wrong = json!([{"op": "add", "path": "/deploy_interface", "value": "ramdisk"}]);
@@ -375,13 +374,9 @@ async fn a_deployment_widens_after_a_success_and_not_after_a_failure() {
 }
 
 #[tokio::test]
-async fn a_dry_run_stores_no_rollout_and_a_mixed_cluster_refuses_one() {
-    for (level, options, status) in [
-        (LEVEL, ["detach", "dry_run"], 200),
-        (3, ["detach"; 2], 409),
-        (LEVEL, ["canary"; 2], 400),
-    ] {
-        let (world, _) = fleet(level).await;
+async fn a_dry_run_stores_no_rollout_and_a_canary_needs_one() {
+    for (options, status) in [(["detach", "dry_run"], 200), (["canary"; 2], 400)] {
+        let (world, _) = fleet().await;
         let wanted = json!({"image": "https://h/one", "ssh_keys": [KEY], options[0]: true, options[1]: true});
         let (found, text) = post(
             &world,
@@ -396,19 +391,18 @@ async fn a_dry_run_stores_no_rollout_and_a_mixed_cluster_refuses_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_newer_power_off_also_wins_in_a_mixed_cluster() {
+async fn a_newer_power_off_wins_over_a_waiting_deployment() {
     let (world, node) = with_cleaning_node().await;
     let mut lines = waiting_deployment(&world).await;
-    let mut changes = Vec::from(
-        [Verb::Resume, Verb::Done].map(|verb| NodeChange::Provision { verb, target: None }),
-    );
-    changes.push(NodeChange::Power {
-        state: Some(PowerState::Off),
-        cause: PowerCause::User,
-        notify: false,
-    });
     verbs(&world);
-    world.cluster.act(node, changes);
+    let cleaned =
+        [Verb::Resume, Verb::Done].map(|verb| NodeChange::Provision { verb, target: None });
+    world.cluster.act(node, cleaned.into());
+    let power_off = world.cluster.begin_power_off(node);
+    world.power(node, PowerState::Off);
+    world
+        .cluster
+        .act(node, vec![NodeChange::CloseIntent(power_off)]);
     assert!(
         next(&mut lines, "error", AT_ONCE)
             .await
@@ -529,7 +523,7 @@ async fn a_wait_outlasts_the_conductor_of_the_node_and_ends_with_the_result_of_t
 #[tokio::test]
 async fn even_a_refused_emergency_stop_blocks_the_machine_and_its_relatives() {
     for (stopped, deployed) in [("n1", "n3"), ("n2", "n3"), ("n3", "n2")] {
-        let (world, nodes) = fleet(LEVEL).await;
+        let (world, nodes) = fleet().await;
         for (name, path, value) in [
             ("n2", "/parent_node", json!(nodes[0])),
             ("n3", "/parent_node", json!(nodes[0])),
@@ -559,7 +553,7 @@ async fn even_a_refused_emergency_stop_blocks_the_machine_and_its_relatives() {
 
 #[tokio::test(start_paused = true)]
 async fn a_machine_that_the_concurrency_limit_blocks_does_not_begin_after_a_cancellation() {
-    let (world, _) = fleet(LEVEL).await;
+    let (world, _) = fleet().await;
     let node = world.node_after("a", &["manage", "provide"]).await;
     let port = json!({"node_uuid": node, "address": "02:00:00:00:00:01"});
     world.post("/v1/ports", port).await.expect(201);

@@ -3,8 +3,6 @@
 
 use crate::bulk::baton;
 use crate::world::World;
-use baton_model::command::Command;
-use baton_model::level::LEVEL;
 use baton_model::machine::{Call, Flow};
 use baton_model::node::edit::Refused;
 use baton_model::port::node::NodeRequest;
@@ -13,11 +11,9 @@ use serde_json::json;
 const WAIT: &str = r#"[{"step":"wait","args":{"seconds":1}}]"#;
 
 fn world() -> World {
-    let world = World::with(|options| {
+    World::with(|options| {
         options.disallowed_steps = vec![(Flow::Service, vec!["bios.factory_reset".to_owned()])];
-    });
-    world.cluster.apply(Command::RaiseLevel(LEVEL));
-    world
+    })
 }
 
 #[tokio::test]

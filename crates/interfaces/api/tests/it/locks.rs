@@ -4,12 +4,10 @@ use crate::admin::admin;
 use crate::world::World;
 use baton_api::{ServeOptions, serve};
 use baton_cli::FleetCommand;
-use baton_model::command::{Command, NodeChange};
+use baton_model::command::NodeChange;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
-use baton_model::level::LEVEL;
 use baton_model::node::provision::Verb;
-use baton_model::port::cluster::Proposer as _;
 use clap::Parser;
 use serde_json::{Value, json};
 use std::cell::RefCell;
@@ -22,12 +20,9 @@ struct Line {
 }
 
 /// Lists and then forcibly releases ("breaks") the lock of a node that runs the clean step `step`.
-/// `level` is the feature level, the version of the cluster's data format. Returns the output and
-/// the warnings.
-async fn list_and_break(step: Value, level: u32) -> (String, String) {
+/// Returns the output and the warnings.
+async fn list_and_break(step: Value) -> (String, String) {
     let world = World::new();
-    let raised = world.cluster.propose(Command::RaiseLevel(level)).await;
-    raised.expect("committed");
     let id = world.enroll("one").await;
     let info = json!({"clean_steps": [step], "clean_step_index": 0});
     let mut changes = Vec::from(
@@ -76,7 +71,7 @@ async fn breaking_the_lock_of_a_firmware_or_raid_job_warns() {
         ("management", "update_firmware"),
         ("raid", "create_configuration"),
     ] {
-        let (output, warnings) = list_and_break(job(interface, step), LEVEL).await;
+        let (output, warnings) = list_and_break(job(interface, step)).await;
         let name = format!("step {interface}.{step}");
         assert!(output.contains(&name), "{output}");
         assert!(output.contains("the BMC may be writing"), "{output}");
@@ -89,15 +84,9 @@ async fn breaking_the_lock_of_a_firmware_or_raid_job_warns() {
 }
 
 #[tokio::test]
-async fn during_an_upgrade_the_warning_does_not_promise_maintenance() {
-    let (_, warnings) = list_and_break(job("firmware", "update"), 2).await;
-    assert!(warnings.contains("maintenance yourself"), "{warnings}");
-}
-
-#[tokio::test]
 async fn a_step_of_the_deploy_agent_is_named_without_a_warning() {
     let software_raid = json!({"interface": "raid", "step": "create_configuration"});
-    let (output, warnings) = list_and_break(software_raid, LEVEL).await;
+    let (output, warnings) = list_and_break(software_raid).await;
     assert!(
         output.contains("step raid.create_configuration"),
         "{output}"
@@ -109,7 +98,6 @@ async fn a_step_of_the_deploy_agent_is_named_without_a_warning() {
 #[tokio::test(start_paused = true)]
 async fn a_node_that_waits_for_its_agent_refuses_an_illegal_verb_at_once() {
     let world = World::new();
-    world.cluster.apply(Command::RaiseLevel(LEVEL));
     let id = world.enroll("one").await;
     world.cluster.lock(id);
     let verbs = [Verb::Manage, Verb::Done, Verb::Clean, Verb::Wait];

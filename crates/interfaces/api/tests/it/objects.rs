@@ -619,26 +619,17 @@ async fn a_locked_node_refuses_changes_of_its_ports() {
 }
 
 #[tokio::test]
-async fn a_rule_that_older_conductors_would_fail_at_waits_for_the_upgrade() {
+async fn a_rule_can_call_an_api_set_interfaces_and_have_a_pattern_of_python() {
     let world = World::new();
     let sets = |path: &str| json!([{"op": "set-attribute", "args": [path, "a"]}]);
     let brace = json!([{"op": "matches", "args": ["{inventory[a]}", "{inventory.a.}"]}]);
     let calls = json!([{"op": "api-call", "args": {"url": "https://cmdb.example/"}}]);
-    let later = vec![
+    for rule in [
+        json!({"actions": calls}),
         json!({"actions": sets("/shard")}),
         json!({"actions": sets("boot_interface")}),
         json!({"conditions": brace, "actions": sets("/name")}),
-    ];
-    for (level, rules) in [(2, vec![json!({"actions": calls})]), (3, later)] {
-        for rule in &rules {
-            let refused = world.post("/v1/inspection_rules", rule.clone()).await;
-            assert!(refused.expect(400).fault().contains("are upgraded"));
-        }
-        world
-            .cluster
-            .apply(baton_model::command::Command::RaiseLevel(level));
-        for rule in rules {
-            world.post("/v1/inspection_rules", rule).await.expect(201);
-        }
+    ] {
+        world.post("/v1/inspection_rules", rule).await.expect(201);
     }
 }

@@ -3,7 +3,6 @@
 
 use crate::world::World;
 use axum::http::Method;
-use baton_model::command::Command;
 use baton_model::machine::{BmcCommand, Component, Indicator, IndicatorState};
 use baton_model::port::node::NodeRequest;
 use serde_json::json;
@@ -176,13 +175,11 @@ async fn lights_of_a_bmc_are_listed_shown_and_switched() {
 #[tokio::test]
 async fn only_the_named_virtual_media_are_ejected() {
     let world = world().await;
-    for (level, query, kinds) in [
-        (3, "?device_types=floppy", Some("floppy")),
-        (3, "?device_types=disk,cdrom", Some("cd")),
-        (4, "?device_types=disk,cdrom,disk", Some("cd,usb")),
-        (4, "", None),
+    for (query, kinds) in [
+        ("?device_types=floppy", Some("floppy")),
+        ("?device_types=disk,cdrom,disk", Some("cd,usb")),
+        ("", None),
     ] {
-        world.cluster.apply(Command::RaiseLevel(level));
         world
             .delete(&format!("/v1/nodes/red/vmedia{query}"))
             .await

@@ -6,7 +6,6 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use baton_model::command::{Command, EditNode, NodeChange};
 use baton_model::ids::NodeId;
-use baton_model::level::LEVEL;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::intent::PasswordWork;
 use baton_model::node::logins::{LoginReport, Stage};
@@ -17,7 +16,6 @@ use std::sync::Arc;
 /// Returns two blades, `a` and `b`, of a BMC with the password `old`. `b` sends the new password.
 async fn blades() -> (World, [NodeId; 2]) {
     let world = World::new();
-    world.cluster.apply(Command::RaiseLevel(LEVEL));
     let nodes = [1, 2].map(|number| NodeId(uuid::Uuid::from_u128(number)));
     for (node, (name, slot)) in nodes.into_iter().zip([("a", 0x72), ("b", 0x74)]) {
         let info = json!({

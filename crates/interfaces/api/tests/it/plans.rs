@@ -4,10 +4,9 @@ use crate::admin::{CONDUCTOR_ADDRESS, CONDUCTOR_MAC, admin, get};
 use crate::bulk::names;
 use crate::deploy::{KEY, deploy, verbs};
 use crate::world::World;
-use baton_model::command::{Command, NodeChange};
+use baton_model::command::NodeChange;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
-use baton_model::level::LEVEL;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::Verb;
 use baton_model::object::Kind;
@@ -240,7 +239,6 @@ async fn assert_deployed(world: &World, select: &str, mut wanted: Value) -> Stri
 /// the node, and these keys: `inventory`, `volume` (RAID), `port`, `other` (a node), `request`.
 async fn site_of(mut case: Value) -> (World, Value) {
     let world = World::new();
-    world.cluster.apply(Command::RaiseLevel(LEVEL));
     let fields = case.as_object_mut().expect("an object");
     let [inventory, volume, port, other, request, raid_interface] = [
         "inventory",

@@ -155,7 +155,8 @@ async fn secrets_in_urls_and_settings_are_for_those_who_may_write_them() {
     let path = format!("/v1/nodes/{id}/history?detail=true");
     for (who, shown) in [(ADMIN, masked), ("reader@p1", "http://******")] {
         let rows = request_as(&world, who, Method::GET, &path, Value::Null).await;
-        let event = &rows.json()["history"][0]["event"];
+        // The first row says who has created the node.
+        let event = &rows.json()["history"][1]["event"];
         assert_eq!(*event, format!("no image at {shown}"));
     }
 }
@@ -163,8 +164,6 @@ async fn secrets_in_urls_and_settings_are_for_those_who_may_write_them() {
 #[tokio::test]
 async fn the_volume_connectors_of_a_project_go_with_its_lease() {
     let world = world_with_policy("").await;
-    let level = baton_model::command::Command::RaiseLevel(3);
-    world.cluster.apply(level);
     let id = node(&world, ADMIN, json!({"owner": "green", "lessee": "blue"})).await;
     let off = baton_model::node::power::PowerState::Off;
     world.power(NodeId(id.parse().expect("a uuid")), off);
@@ -322,9 +321,6 @@ async fn every_route_checks_the_owner() {
 #[tokio::test]
 async fn the_link_to_a_bmc_is_only_for_those_who_may_see_its_address() {
     let world = world_with_policy("baremetal:node:get:driver_info: rule:system_admin\n").await;
-    world
-        .cluster
-        .apply(baton_model::command::Command::RaiseLevel(2));
     let fields =
         json!({"owner": "p1", "console_interface": "redfish-graphical", "console_enabled": true});
     let path = format!(

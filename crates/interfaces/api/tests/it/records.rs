@@ -1,7 +1,7 @@
 //! Ironic's constraints on records and on the values of their fields.
 
 use crate::world::World;
-use baton_model::command::{Command, NodeChange};
+use baton_model::command::NodeChange;
 use baton_model::ids::NodeId;
 use baton_model::node::provision::{ProvisionState, Verb};
 use serde_json::{Value, json};
@@ -91,7 +91,6 @@ async fn the_first_port_of_a_group_is_on_its_network() {
 
 #[tokio::test(start_paused = true)]
 async fn a_vif_is_detached_while_neutron_is_down_unless_its_node_is_deployed() {
-    use baton_model::command::{Command, NodeChange};
     use baton_model::node::edit::Refused;
     use baton_model::node::provision::Verb::{Deploy, Done, Manage, Provide};
     for (verbs, status, left) in [
@@ -103,8 +102,6 @@ async fn a_vif_is_detached_while_neutron_is_down_unless_its_node_is_deployed() {
         ),
     ] {
         let world = World::with(|options| options.provided.networks = true);
-        let level = baton_model::level::LEVEL;
-        world.cluster.apply(Command::RaiseLevel(level));
         let node = flat(&world, "one").await;
         let port = json!({"node_uuid": node, "address": "52:54:00:00:00:01"});
         made(&world, "/v1/ports", port).await;
@@ -301,12 +298,10 @@ async fn deletion_waits_for_the_moment_when_work_can_be_ended() {
     assert_ne!(node.provision_state, ProvisionState::WaitCallBack);
 }
 
-/// The VIFs are removed together with the instance, so Nova can use the machine again. This needs
-/// feature level 2, the version of the cluster's data format after all conductors are upgraded.
+/// The VIFs are removed together with the instance, so Nova can use the machine again.
 #[tokio::test]
 async fn a_machine_is_free_of_vifs_after_its_instance() {
     let world = World::new();
-    world.cluster.apply(Command::RaiseLevel(2));
     let node = flat(&world, "one").await;
     let port = json!({"node_uuid": node, "address": "52:54:00:00:00:01"});
     made(&world, "/v1/ports", port).await;
@@ -320,22 +315,13 @@ async fn a_machine_is_free_of_vifs_after_its_instance() {
 }
 
 #[tokio::test]
-async fn serial_consoles_wait_until_all_conductors_know_them() {
+async fn a_serial_console_is_enabled_only_with_the_address_of_the_bmc() {
     let world = World::new();
     let node = |driver: &str| json!({"driver": driver, "name": driver, "console_interface": "ipmitool-socat"});
-    let enable = async || {
-        world
-            .put("/v1/nodes/ipmi/states/console", json!({"enabled": true}))
-            .await
-    };
-    world.post("/v1/nodes", node("ipmi")).await.expect(201);
-    for refused in [
-        enable().await,
-        world.post("/v1/nodes", node("redfish")).await,
-    ] {
-        assert!(refused.expect(400).fault().contains("upgraded"));
+    for driver in ["ipmi", "redfish"] {
+        world.post("/v1/nodes", node(driver)).await.expect(201);
     }
-    world.cluster.apply(Command::RaiseLevel(2));
-    world.post("/v1/nodes", node("redfish")).await.expect(201);
-    assert!(enable().await.expect(400).fault().contains("ipmi_address"));
+    let path = "/v1/nodes/ipmi/states/console";
+    let refused = world.put(path, json!({"enabled": true})).await;
+    assert!(refused.expect(400).fault().contains("ipmi_address"));
 }

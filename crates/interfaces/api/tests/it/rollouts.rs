@@ -3,15 +3,13 @@
 
 use crate::admin::{admin, admin_request, get};
 use crate::auth::{basic, users};
-use crate::bulk::baton;
 use crate::policies::world_with_policy_and_options;
 use crate::world::World;
 use axum::body::Bytes;
 use axum::http::{Method, Request};
 use baton_api::{Auth, handle_admin_request};
-use baton_model::command::{Command, NodeChange};
+use baton_model::command::NodeChange;
 use baton_model::json::Json;
-use baton_model::level::Feature;
 use baton_model::object::Kind;
 use baton_model::rollout::MACHINES_MAX;
 use http_body_util::Full;
@@ -60,10 +58,6 @@ async fn a_rollout_is_checked_before_it_is_stored() {
         request[key] = value;
         request
     };
-    post(PATH, request_for(["n0"]), 409, "feature level 3").await;
-    world
-        .cluster
-        .apply(Command::RaiseLevel(Feature::Rollouts.level()));
     let many = (0..=MACHINES_MAX).map(|number| format!("n{number}"));
     let uuid = world.get("/v1/nodes/n0").await.json()["uuid"].take();
     let twice = ["n0", uuid.as_str().expect("a text")];
@@ -100,26 +94,6 @@ async fn a_rollout_is_checked_before_it_is_stored() {
         post(&format!("{PATH}/{path}"), json!({}), status, wanted).await;
     }
     post(PATH, request_for(["n2"]), 200, r#""id":2"#).await;
-}
-
-#[tokio::test]
-async fn during_an_upgrade_the_command_changes_the_machines_itself() {
-    let world = fleet().await;
-    world
-        .cluster
-        .apply(Command::RaiseLevel(Feature::Rollouts.level() - 1));
-    let id = world.node_after("n3", &["manage", "adopt"]).await;
-    let path = format!("/v1/nodes/{id}/traits/CUSTOM_A");
-    world.put(&path, Value::Null).await.expect(204);
-    let body = Json::parse(r#"{"BootRetry": {"value": "On"}}"#).expect("JSON");
-    let kind = Kind::Bios;
-    let findings = NodeChange::Findings { kind, body };
-    world.cluster.act(id, vec![findings]);
-    let printed = baton(&world, "baseline --apply CUSTOM_A n3 --yes").await;
-    // The fake conductor accepts the request, and changes no setting.
-    let wanted = "keep it running\nn3: the runbook has run, but the machine still differs";
-    assert!(printed.contains(wanted), "{printed}");
-    assert_eq!(get(&admin(&world), PATH).await["rollouts"], json!([]));
 }
 
 /// A rollout sends provision requests as an administrator, so it needs the login that they need.

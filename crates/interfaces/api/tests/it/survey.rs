@@ -4,9 +4,7 @@ use crate::admin::{CONDUCTOR_MAC, admin};
 use crate::bulk::post;
 use crate::deploy::KEY;
 use crate::world::World;
-use baton_model::command::Command;
 use baton_model::ids::NodeId;
-use baton_model::level::LEVEL;
 use baton_model::machine::{BmcModel, CallResponse, Controller, Inventory};
 use baton_model::port::node::NodeRequest;
 use serde_json::{Value, json};
@@ -50,16 +48,10 @@ async fn deploy(world: &World, select: &str, mut wanted: Value) -> (String, Vec<
     (lines, begun)
 }
 
-fn world() -> World {
-    let world = World::new();
-    world.cluster.apply(Command::RaiseLevel(LEVEL));
-    world
-}
-
 #[tokio::test(start_paused = true)]
 async fn the_first_wave_has_each_model_that_the_bmcs_report() {
     for detach in [false, true] {
-        let (world, mut nodes) = (world(), Vec::new());
+        let (world, mut nodes) = (World::new(), Vec::new());
         for (number, model) in ["R650", "R650", "R650", "R760"].into_iter().enumerate() {
             let model = BmcModel {
                 model: Some(model.into()),
@@ -96,7 +88,7 @@ async fn the_host_of_a_conductor_is_spared_also_without_a_port() {
         ("m0,m1", false, false, false),
         ("m*", false, true, false),
     ] {
-        let world = world();
+        let world = World::new();
         let host = node(&world, "m0", Some(with_card.clone())).await;
         let other = node(&world, "m1", is_shared.then(|| with_card.clone())).await;
         let (lines, begun) = deploy(&world, select, json!({"detach": detach})).await;
@@ -117,7 +109,7 @@ async fn a_raid_target_for_another_controller_gets_a_warning() {
         ..Controller::default()
     }]);
     for (controller, warns) in [("RAID.Integrated.1-1", true), ("RAID.Slot.3", false)] {
-        let world = world();
+        let world = World::new();
         node(&world, "m0", Some(storage.clone())).await;
         let patch = json!([{"op": "add", "path": "/raid_interface", "value": "redfish"}]);
         world.patch("/v1/nodes/m0", patch).await.expect(200);

@@ -15,7 +15,6 @@ use baton_model::authority::cables::other_user;
 use baton_model::command::{Command, EditNode, NodeChange};
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
-use baton_model::level::LEVEL;
 use baton_model::machine::Tenant;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::provision::Verb;
@@ -54,18 +53,16 @@ fn project(name: &str) -> Tenant {
 }
 
 impl Site {
-    async fn with(rules: &str, level: u32) -> Self {
+    async fn with(rules: &str) -> Self {
         let world = world_with_policy_and_options(rules, |options| {
             options.provided.networks = true;
             options.provided.images = true;
         });
-        let world = world.await;
-        world.cluster.apply(Command::RaiseLevel(level));
-        Self(world)
+        Self(world.await)
     }
 
     async fn new() -> Self {
-        Self::with("{}", LEVEL).await
+        Self::with("{}").await
     }
 
     async fn post(&self, who: &str, path: &str, body: Value) -> TestResponse {
@@ -148,43 +145,41 @@ async fn a_dry_run_refuses_what_the_caller_may_not_create() {
 }
 
 #[tokio::test]
-async fn a_value_has_the_authority_of_its_author_at_every_feature_level() {
-    for level in 1..=LEVEL {
-        let site = Site::with("{}", level).await;
-        let node = site.machine(1, "owner", "red").await;
-        let set = async |who, path, value| site.set(who, &node.path, path, value).await.expect(200);
-        let authority = || {
-            let record = site.record(&node);
-            let network = authors::of_driver_info(&record, "cleaning_network");
-            [authors::of_image(&record), network]
-        };
-        for (who, name, expected) in [
-            (NOVA, "a", Tenant::default()),
-            (RED, "b", project("red")),
-            (ADMIN, "c", Tenant::default()),
-            (RED, "d", project("red")),
-        ] {
-            set(who, "instance_info/image_source", json!(name)).await;
-            set(who, "driver_info/cleaning_network", json!(name)).await;
-            assert_eq!(authority(), [expected.clone(), expected], "{who}");
-        }
-        set(RED, "lessee", json!("blue")).await;
-        // An operator's tool writes back all of `instance_info` with the same image. The image must
-        // still count as chosen by `red`.
-        let info = json!({"image_source": "d", "root_gb": 1});
-        let shown = set(ADMIN, "instance_info", info).await;
-        assert_eq!(authority(), [project("red"), project("red")]);
-        assert!(shown.json().get("authors").is_none());
-        // An older version of baton can change the node's owner and leave the image and the network
-        // in the record. baton must then use them on behalf of no project, not on behalf of the new
-        // owner.
-        site.0.cluster.apply(Command::NodeEdit(EditNode {
-            node: node.id,
-            expect: None,
-            edits: vec![NodeEdit::Owner(Some("green".into()))],
-        }));
-        assert_eq!(authority(), [Tenant::nobody(), Tenant::nobody()]);
+async fn a_value_has_the_authority_of_its_author() {
+    let site = Site::new().await;
+    let node = site.machine(1, "owner", "red").await;
+    let set = async |who, path, value| site.set(who, &node.path, path, value).await.expect(200);
+    let authority = || {
+        let record = site.record(&node);
+        let network = authors::of_driver_info(&record, "cleaning_network");
+        [authors::of_image(&record), network]
+    };
+    for (who, name, expected) in [
+        (NOVA, "a", Tenant::default()),
+        (RED, "b", project("red")),
+        (ADMIN, "c", Tenant::default()),
+        (RED, "d", project("red")),
+    ] {
+        set(who, "instance_info/image_source", json!(name)).await;
+        set(who, "driver_info/cleaning_network", json!(name)).await;
+        assert_eq!(authority(), [expected.clone(), expected], "{who}");
     }
+    set(RED, "lessee", json!("blue")).await;
+    // An operator's tool writes back all of `instance_info` with the same image. The image must
+    // still count as chosen by `red`.
+    let info = json!({"image_source": "d", "root_gb": 1});
+    let shown = set(ADMIN, "instance_info", info).await;
+    assert_eq!(authority(), [project("red"), project("red")]);
+    assert!(shown.json().get("authors").is_none());
+    // An older version of baton can change the node's owner and leave the image and the network
+    // in the record. baton must then use them on behalf of no project, not on behalf of the new
+    // owner.
+    site.0.cluster.apply(Command::NodeEdit(EditNode {
+        node: node.id,
+        expect: None,
+        edits: vec![NodeEdit::Owner(Some("green".into()))],
+    }));
+    assert_eq!(authority(), [Tenant::nobody(), Tenant::nobody()]);
 }
 
 #[tokio::test]
@@ -286,7 +281,7 @@ async fn what_belongs_to_no_project_is_reserved_unless_the_policy_allows_it() {
     let allowing = ["switch", "conductor", "uuid"]
         .map(|name| format!("baremetal:reserved:{name}: rule:owner_manager\n"));
     for (rules, may) in [("{}".to_owned(), false), (allowing.concat(), true)] {
-        let site = Site::with(&rules, LEVEL).await;
+        let site = Site::with(&rules).await;
         let Machine { id, path, port } = &site.machine(1, "owner", "red").await;
         let check = |response: TestResponse, what: &str| {
             let expected = if may { 200..=202 } else { 403..=403 };

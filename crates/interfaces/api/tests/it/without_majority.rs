@@ -8,7 +8,6 @@ use axum::body::Bytes;
 use axum::http::{Method, Request};
 use baton_api::handle_admin_request;
 use baton_model::ids::{NodeId, RequestId};
-use baton_model::level::LEVEL;
 use baton_model::node::power::PowerRequest;
 use baton_model::port::BoxFuture;
 use baton_model::port::cluster::ProposeError;
@@ -92,7 +91,7 @@ async fn only_a_caller_who_may_switch_a_machine_can_do_so_without_a_majority() {
 
 #[tokio::test]
 async fn with_a_majority_the_option_changes_nothing_and_other_actions_refuse_it() {
-    let (world, _) = fleet(LEVEL).await;
+    let (world, _) = fleet().await;
     let output = baton(&world, "power off n1 --emergency --without-majority").await;
     assert_eq!(output, "1 of 1 machines succeeded");
     let body = json!({"select": "*", "without_majority": true});
@@ -102,7 +101,7 @@ async fn with_a_majority_the_option_changes_nothing_and_other_actions_refuse_it(
 
 #[tokio::test(start_paused = true)]
 async fn without_the_option_an_election_is_awaited_and_a_lost_majority_names_the_option() {
-    let (world, _) = fleet(LEVEL).await;
+    let (world, _) = fleet().await;
     let off = || post(&world, "emergency-off", None, json!({"select": "n1"}));
     let change_after_2_s = async |is_present| {
         tokio::time::sleep(Duration::from_secs(2)).await;

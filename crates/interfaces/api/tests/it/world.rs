@@ -15,12 +15,13 @@ use baton_model::ids::{
     ConductorId, Incarnation, IntentId, LogIndex, NodeId, RequestId, StartCount, WallMs,
 };
 use baton_model::json::Json;
+use baton_model::level::LEVEL;
 use baton_model::machine::{
     self, BootDevice, BootState, Call, Component, Indicator, IndicatorState,
 };
 use baton_model::node::edit::Refused;
 use baton_model::node::intent::{Intent, IntentKind, PasswordWork};
-use baton_model::node::power::{PowerCause, PowerRequest, PowerState};
+use baton_model::node::power::{Caller, PowerCause, PowerRequest, PowerState};
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use baton_model::outbox::{Contradiction, OutboxStats};
@@ -103,7 +104,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    fn new() -> Arc<Self> {
+    fn new(level: u32) -> Arc<Self> {
         let cluster = Arc::new(Self {
             state: StateView::new(ClusterState::default()),
             changes: Arc::new(Changes::default()),
@@ -112,6 +113,7 @@ impl Cluster {
             barriers: AtomicU64::new(0),
             stop_author: Mutex::default(),
         });
+        cluster.apply(Command::RaiseLevel(level));
         let up = cluster.apply(Command::ConductorUp(ConductorUp {
             session: ME,
             host: "rack-1".into(),
@@ -155,22 +157,55 @@ impl Cluster {
         assert!(matches!(reply, Reply::Done { .. }), "{reply:?}");
     }
 
+    /// Locks a node for provision work, and leaves its provision state unchanged.
     pub(crate) fn lock(&self, node: NodeId) -> IntentId {
-        let id = self.state.read().node(node).expect("exists").next_intent;
-        self.act(
+        self.open_intent(
             node,
-            vec![NodeChange::OpenIntent(Box::new(Intent {
-                id: IntentId(0),
-                kind: IntentKind::Provision { verb: Verb::Manage },
-                holder: ME.conductor,
-                incarnation: ME.incarnation,
-                epoch: baton_model::ids::Epoch(0),
-                since: WallMs(1_700_000_000_000),
-                limit_s: 60,
-                request: None,
-                write: None,
-            }))],
-        );
+            IntentKind::Provision { verb: Verb::Manage },
+            Vec::new(),
+        )
+    }
+
+    /// Begins to verify an enrolled node. Breaking this lock aborts the work.
+    pub(crate) fn begin_verifying(&self, node: NodeId) -> IntentId {
+        let (verb, target) = (Verb::Manage, None);
+        self.act(node, vec![NodeChange::Provision { verb, target }]);
+        self.lock(node)
+    }
+
+    /// Accepts a user's power-off, which keeps the lock.
+    pub(crate) fn begin_power_off(&self, node: NodeId) -> IntentId {
+        let kind = IntentKind::Power {
+            request: PowerRequest::Off,
+            timeout_s: None,
+            caller: Some(Caller::Operator),
+        };
+        let asked = NodeChange::Asked {
+            id: RequestId("req-power-off".into()),
+            alone: true,
+        };
+        self.open_intent(node, kind, vec![asked])
+    }
+
+    fn open_intent(
+        &self,
+        node: NodeId,
+        kind: IntentKind,
+        mut changes: Vec<NodeChange>,
+    ) -> IntentId {
+        let id = self.state.read().node(node).expect("exists").next_intent;
+        changes.push(NodeChange::OpenIntent(Box::new(Intent {
+            id: IntentId(0),
+            kind,
+            holder: ME.conductor,
+            incarnation: ME.incarnation,
+            epoch: baton_model::ids::Epoch(0),
+            since: WallMs(1_700_000_000_000),
+            limit_s: 60,
+            request: None,
+            write: None,
+        })));
+        self.act(node, changes);
         id
     }
 }
@@ -434,7 +469,17 @@ impl World {
 
     /// Creates a `World` with these access rules. `change` adjusts the API options.
     pub(crate) fn with_policy(policy: Policy, change: impl FnOnce(&mut ApiOptions)) -> Self {
-        let cluster = Cluster::new();
+        Self::at_level(LEVEL, policy, change)
+    }
+
+    /// Creates a `World` at this feature level. A test writes old records into it, and then raises
+    /// the level.
+    pub(crate) fn at_level(
+        level: u32,
+        policy: Policy,
+        change: impl FnOnce(&mut ApiOptions),
+    ) -> Self {
+        let cluster = Cluster::new(level);
         let owner = Arc::new(Owner {
             cluster: Arc::clone(&cluster),
             requests: Mutex::default(),

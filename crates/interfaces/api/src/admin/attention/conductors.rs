@@ -322,7 +322,7 @@ mod tests {
             sessions_lost: 0,
             heartbeat_ms: 80,
         };
-        let all = problems(&report, &ClusterState::default()).into_iter();
+        let all = problems(&report, &crate::empty_state()).into_iter();
         all.map(|one| format!("{}: {}", one.names.join(" "), one.what))
             .collect()
     }

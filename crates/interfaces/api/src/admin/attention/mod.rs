@@ -20,7 +20,6 @@ use axum::extract::State;
 use baton_admin_types::Problem;
 use baton_fleet::bulk;
 use baton_model::ids::{NodeId, WallMs};
-use baton_model::level::Feature;
 use baton_model::node::power::PowerCause;
 use baton_model::node::rack;
 use baton_model::node::record::NodeRecord;
@@ -234,9 +233,7 @@ fn unknown_to_nova(state: &ClusterState, now: WallMs) -> Option<Problem> {
         let node = state.node(event.node)?;
         (node.instance_uuid == Some(event.instance)).then_some((event.at, node))
     }));
-    // Below that level, nothing reads an unconfirmed server again.
-    let since = found.iter().map(|(at, _)| *at).min();
-    let since = since.filter(|_| state.has(Feature::ComparisonStops))?;
+    let since = found.iter().map(|(at, _)| *at).min()?;
     Some(Cause::NovaDiffers.label(Problem {
         what: "power state differs in Nova".to_owned(),
         count: found.len() as u64,
@@ -389,7 +386,7 @@ mod tests {
                 before: None,
             };
             let records = [
-                Stored::Level(8),
+                Stored::Level(baton_model::level::LEVEL),
                 Stored::Node(node.into()),
                 Stored::Outbox(event),
             ];
@@ -465,11 +462,8 @@ mod tests {
             node.provision_updated_at = Some(WallMs(number.into()));
             node
         });
-        let (nodes, state, reported): (Vec<_>, _, _) = (
-            nodes.collect(),
-            ClusterState::default(),
-            Reported::default(),
-        );
+        let (nodes, state, reported): (Vec<_>, _, _) =
+            (nodes.collect(), crate::empty_state(), Reported::default());
         let mut found = Groups::new();
         for node in &nodes {
             add(

@@ -14,7 +14,6 @@ use crate::cluster::scan::blocking;
 use axum::extract::{Query, State};
 use baton_admin_types as wire;
 use baton_fleet::backend::Comparison;
-use baton_model::level::Feature;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::{Kind, Object, runbook};
 use baton_model::state::ClusterState;
@@ -228,7 +227,7 @@ fn report(admin: &Admin, query: wire::BaselineQuery) -> JsonResult<wire::Baselin
     }
     let confirmed = state.confirm(machines.iter().map(|(node, _)| &**node), now);
     Ok(JsonReply::of(&wire::Baselines {
-        as_of: state.has(Feature::Preconditions).then_some(confirmed.as_of),
+        as_of: Some(confirmed.as_of),
         total: marked.len(),
         baselines,
     }))

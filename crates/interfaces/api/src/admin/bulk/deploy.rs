@@ -15,7 +15,6 @@ use baton_model::boot_report::has_port;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
-use baton_model::level::Feature;
 use baton_model::machine::{BmcModel, Call, CallResponse};
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
@@ -83,12 +82,6 @@ impl Checked {
             .as_ref()
             .ok_or_else(|| AdminError::bad(missing))?;
         let wanted = deploy::parse(request).map_err(AdminError::bad)?;
-        if request.wait_minutes.is_some() {
-            admin.needs(Feature::SystemReports, "Waiting for the installed system")?;
-        }
-        if request.keep_data {
-            admin.needs(Feature::Reinstallations, "Keeping the data disks")?;
-        }
         let unable = "This conductor does not deploy: run `baton setup`, or set `[deploy] listen`.";
         let images = admin
             .ports
@@ -108,14 +101,12 @@ impl Checked {
         let widened = widens.then(|| site_limit(caller, nodes).max(at_once));
         let mut rollout = None;
         if request.detach {
-            admin.needs(Feature::Preconditions, "A detached deployment")?;
             create::check_count(nodes.len())?;
             for action in OF_ROLLOUT {
                 nodes
                     .iter()
                     .try_for_each(|node| caller.check(action, node))?;
             }
-            let widened = widened.filter(|_| admin.ports.state.read().has(Feature::DeployPlans));
             let settings = Settings {
                 at_once,
                 per_rack: widened.map_or(at_once, |_| AT_ONCE_MAX),
@@ -277,12 +268,6 @@ impl Checked {
         self.wanted.checksum = image.digits.or(self.wanted.checksum);
         self.wanted.facts = image.facts;
         let state = caller.admin.ports.state.copy();
-        if self.rollout.is_some() {
-            let facts = &mut self.wanted.facts;
-            facts.bytes = facts.bytes.filter(|_| state.has(Feature::DeployPlans));
-            facts.is_iso &= state.has(Feature::IsoImages);
-            self.wanted.compares_checksum &= state.has(Feature::Reinstallations);
-        }
         let bmcs = &*caller.admin.ports.machines;
         self.wanted.unbootable = deploy::twins(&state, bmcs, &self.nodes).await;
         self.wanted.unbootable.extend(image.unbootable);

@@ -24,7 +24,6 @@ use baton_fleet::bulk::{Item, Limits};
 use baton_fleet::kinds::deploy::ConductorHosts;
 use baton_fleet::kinds::{self, ACTIONS, Action, Arguments};
 use baton_model::hardware::Provided;
-use baton_model::level::Feature;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::ramdisk::Ramdisk;
@@ -228,9 +227,7 @@ fn describe(
         effects: action.effects(records, &plan.nodes, provided, query.keep_data),
         refusals: Some(action.refusals(records, &plan.nodes)),
         warning: plan.warning,
-        as_of: records
-            .has(Feature::Preconditions)
-            .then_some(plan.confirmed.as_of),
+        as_of: Some(plan.confirmed.as_of),
     }))
 }
 
@@ -256,9 +253,6 @@ pub(super) async fn run(
     } else {
         caller
     };
-    if matches!(action, Action::Lockout | Action::Lift) {
-        admin.needs(Feature::Protections, "This action")?;
-    }
     let requested = Instant::now();
     let lacks_majority = action.is_emergency_stop() && lacks_majority(&admin).await?;
     if lacks_majority && !request.without_majority {
@@ -325,7 +319,6 @@ pub(super) async fn run(
         });
     }
     let ids = plan.nodes.iter().map(|node| node.id);
-    let is_for_reboot = query.reboot && records.has(Feature::RebootFences);
     let may_act_alone = request.without_majority.then(|| ids.collect());
     tokio::spawn(async move {
         let mut deploy = None;
@@ -341,7 +334,7 @@ pub(super) async fn run(
             &Arguments {
                 request,
                 deploy,
-                is_for_reboot,
+                is_for_reboot: query.reboot,
             },
         );
         if let Some(nodes) = may_act_alone {

@@ -13,7 +13,6 @@ use baton_admin_types::{
 };
 use baton_fleet::bulk::Limits;
 use baton_fleet::kinds::passwords::Plan;
-use baton_model::level::Feature;
 use baton_model::precondition::Confirmation;
 use data_encoding::BASE64;
 use serde::de::DeserializeOwned;
@@ -61,7 +60,6 @@ async fn prepare<T: DeserializeOwned + Into<PasswordRequest> + Send + 'static>(
         let _permit = permit;
         let example = r#"{"action": "set", "file": "<base64>"}"#;
         let request = body.parse(example)?.into();
-        admin.needs(Feature::Logins, "Changing passwords")?;
         let (plan, warning) = plan(&admin, &request, is_preview)?;
         Ok((request, plan, warning))
     });

@@ -122,7 +122,6 @@ const previewOf = ({ machines: plans, warnings, raid }, total) => [
  */
 const whyNoRollout = (plan) => {
   if (!hasRole('admin')) return ONLY_ADMINS;
-  if (plan.as_of == null) return 'The cluster runs deployments by itself only from feature level 4.';
   return plan.matching > ROLLOUT_MAX && `The cluster runs deployments by itself only for up to ${count(ROLLOUT_MAX)} machines.`;
 };
 
@@ -159,8 +158,7 @@ const form = (plan, select) => {
   // Required if the action would refuse every machine without it.
   const overwrite = el('input', { type: 'checkbox', required: plan.active === plan.matching });
   const canary = el('input', { type: 'checkbox', checked: true });
-  const canWait = plan.as_of != null;
-  const wait = el('input', { type: 'checkbox', checked: canWait });
+  const wait = el('input', { type: 'checkbox', checked: true });
   const obstacle = whyNoRollout(plan);
   const keepData = el('input', { type: 'checkbox' });
   const atOnce = el('input', { type: 'number', min: 1, placeholder: `${AT_ONCE}, and more after the first success` });
@@ -207,7 +205,7 @@ const form = (plan, select) => {
       field('The image is configured by', firstBoot),
       field('User data (optional)', userData),
       plans,
-      checkBox(wait, `Wait up to ${WAIT_MINUTES} minutes until each installed system reports its start.`, canWait),
+      checkBox(wait, `Wait up to ${WAIT_MINUTES} minutes until each installed system reports its start.`, true),
       obstacle
         ? el('p', { class: 'check' }, `${obstacle} ${IN_TAB}`)
         : checkBox(canary, 'Begin with one machine of each model, and stop at the first failure.', plan.matching > 1),

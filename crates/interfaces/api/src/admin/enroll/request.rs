@@ -10,7 +10,6 @@ use baton_admin_types::{EnrollHead, EnrollRequest};
 use baton_fleet::kinds::enroll::{Defaults, Entry, Planner, Trust, entries};
 use baton_inventory::{FILE_BYTES_MAX, Machine, ROWS_MAX};
 use baton_model::driver::redfish::parse_fingerprint;
-use baton_model::level::Feature;
 use baton_model::node::rack;
 use baton_model::precondition::Confirmation;
 use baton_model::secret::Secret;
@@ -62,13 +61,6 @@ impl Request {
                  `trust` and `trust_changed`, the number `as_of`, and the flags `retry_logins`, `check_hardware`, `logins_only` and `lines`.",
             )
         })?;
-        admin.needs(Feature::Enrollment, "Enrolling from a file")?;
-        if body.logins_only {
-            admin.needs(
-                Feature::RequiredPasswordChange,
-                "Changing factory passwords",
-            )?;
-        }
         let given = |text: Option<String>| text.filter(|text| !text.is_empty());
         let mut credentials = body.username.iter().chain(&body.password);
         if credentials.any(|text| text.len() > CREDENTIAL_BYTES_MAX) {
@@ -105,7 +97,7 @@ impl Request {
                 format: inventory.format.to_owned(),
                 warnings: inventory.warnings.into_iter().chain(warnings).collect(),
                 total: entries.len(),
-                as_of: state.has(Feature::Preconditions).then_some(confirmed.as_of),
+                as_of: Some(confirmed.as_of),
             },
             entries,
             planner: Planner {

@@ -14,7 +14,6 @@ use axum::extract::State;
 use baton_admin_types::{self as wire, RolloutRequest};
 use baton_fleet::bulk::AT_ONCE_MAX;
 use baton_model::ids::NodeId;
-use baton_model::level::Feature;
 use baton_model::machine::BmcModel;
 use baton_model::node::provision::ProvisionState::{Active, Available, Manageable};
 use baton_model::node::record::NodeRecord;
@@ -84,7 +83,6 @@ pub(in crate::admin) async fn run(
     let example = r#"{"runbook": "<name>", "nodes": {"<name>": {"provision_state": "available"}}}"#;
     let request = body.parse(example)?;
     admin.ports.proposer.barrier().await?;
-    admin.needs(Feature::Rollouts, "A rollout")?;
     check_count(request.nodes.len())?;
     let baseline = baselines::named(&admin, &request.runbook)?;
     if request

@@ -5,7 +5,6 @@ use crate::cluster::{Change, Cluster};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use baton_model::command::Command;
-use baton_model::level::Feature;
 use baton_model::node::power::{Caller, PowerCause, PowerRequest, PowerState};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::verdict::{Action, Facts, Initiator};
@@ -31,9 +30,7 @@ pub(super) fn caller(
     let is_tenant = author == Some(StopAuthor::Tenant)
         || request.target() == PowerState::Off && fell_silent_while_running(cluster, node);
     // Unlike Nova, a program has a power state of its own, so its request ends a hold.
-    let ends_hold = is_tenant
-        && node.is_held_expecting(PowerState::On)
-        && cluster.state().has(Feature::Protections);
+    let ends_hold = is_tenant && node.is_held_expecting(PowerState::On);
     Ok(if ends_hold {
         Caller::Program
     } else {
@@ -47,7 +44,6 @@ fn fell_silent_while_running(cluster: &Cluster, node: &NodeRecord) -> bool {
     let state = cluster.state();
     let event = node.instance_uuid.and_then(|id| state.event_of(id));
     node.power_state.is_none()
-        && state.has(Feature::ComparisonStops)
         && cluster.notifier.is_sending()
         && event.is_none_or(|event| event.state == PowerState::On)
 }
@@ -63,9 +59,7 @@ pub(super) async fn author(
     let instance = node.instance_uuid.filter(|_| is_stop)?;
     let named = cluster.notifier.stop_author(instance).await;
     // No tenant can stop the server before Nova has the event, or the tenant has started it.
-    let author = named.or_else(|| corrects_server(cluster, node).then_some(StopAuthor::Comparison));
-    let knows_comparison = cluster.state().has(Feature::ComparisonStops);
-    author.filter(|author| *author == StopAuthor::Tenant || knows_comparison)
+    named.or_else(|| corrects_server(cluster, node).then_some(StopAuthor::Comparison))
 }
 
 /// Whether Nova is shown "power off" after a stop by its comparison, until it has the event.

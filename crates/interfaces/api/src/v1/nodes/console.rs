@@ -9,39 +9,14 @@ use crate::http::out::time;
 use crate::http::reply::Reply;
 use baton_model::console::is_enabled;
 use baton_model::driver::console::ConsoleTarget;
-use baton_model::hardware::ConsoleInterface::{self, Fake, Graphical, Ipmi, NoConsole, Ssh, Unset};
+use baton_model::hardware::ConsoleInterface::{Fake, Graphical, Ipmi, NoConsole, Ssh, Unset};
 use baton_model::hardware::check_enabled;
-use baton_model::level::Feature;
 use baton_model::node::boot::unsupported;
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::console::{ConsoleRequest, ConsoleResponse, Cursor, KEYS_MAX};
 use baton_model::port::node::{NodeRequest, NodeResponse};
 use serde_json::{Value, json};
-
-/// Checks that all conductors support serial consoles, because any conductor might take over the
-/// node.
-fn check_level(cluster: &Cluster) -> Result<(), ApiError> {
-    if !cluster.state().has(Feature::Consoles) {
-        return Err(ApiError::bad(
-            "Serial consoles can be used once all conductors are upgraded.",
-        ));
-    }
-    Ok(())
-}
-
-/// Refuses the IPMI, SSH and graphical console interfaces for a Redfish node until all conductors
-/// are upgraded. An older conductor would refuse every operation on such a node.
-pub(super) fn check_interface(
-    cluster: &Cluster,
-    driver: &str,
-    interface: &ConsoleInterface,
-) -> Result<(), ApiError> {
-    match (driver, interface) {
-        ("redfish", Ipmi | Ssh | Graphical) => check_level(cluster),
-        _ => Ok(()),
-    }
-}
 
 async fn console_request(
     cluster: &Cluster,
@@ -59,7 +34,6 @@ async fn console_request(
             "The console of this node is graphical; see `baremetal node console show`.",
         ));
     }
-    check_level(cluster)?;
     let response = cluster
         .request(call, node, NodeRequest::Console(request))
         .await?;
@@ -149,7 +123,7 @@ pub(crate) async fn show(cluster: Handle, call: Call) -> Result<Reply, ApiError>
             return Err(unsupported(&node, "console").into());
         }
         Fake if node.console_enabled => json!({}),
-        Ipmi | Ssh if node.console_enabled && check_level(&cluster).is_ok() => {
+        Ipmi | Ssh if node.console_enabled => {
             match console_request(&cluster, &call, &node, ConsoleRequest::Url).await? {
                 ConsoleResponse::Url(Some(url)) => json!({"type": "socat", "url": url}),
                 // There is no `socat` URL. For any other type, Nova reports to its user that there
@@ -172,7 +146,6 @@ pub(crate) async fn set(cluster: Handle, call: Call) -> Result<Reply, ApiError> 
         .edit(&call, |node| {
             match node.interfaces.console {
                 Ipmi | Ssh | Graphical if enabled => {
-                    check_level(&cluster)?;
                     check_enabled(node, &cluster.options().enabled)?;
                     ConsoleTarget::parse(node, &node.interfaces.console)
                         .map_err(|error| ApiError::bad(error.to_string()))?;

@@ -4,8 +4,6 @@ use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
-use baton_model::compat::protections::former_edit;
-use baton_model::level::Feature;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::verdict::{Action, decide};
@@ -34,13 +32,7 @@ pub(crate) async fn protect(
     call: &Call,
     edit: NodeEdit,
 ) -> Result<(), ApiError> {
-    let edits = |node: &NodeRecord| {
-        if cluster.state().has(Feature::Protections) {
-            return Ok(vec![edit.clone()]);
-        }
-        Ok(Vec::from_iter(former_edit(node, edit.clone())))
-    };
-    cluster.edit(call, edits).await
+    cluster.edit(call, |_| Ok(vec![edit.clone()])).await
 }
 
 /// Sets maintenance. A request without a reason clears the previous reason.

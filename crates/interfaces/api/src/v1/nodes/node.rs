@@ -1,7 +1,7 @@
 //! `Node`: a node as an item of the resource framework, and the conversion of a patch to edits of
 //! its record.
 
-use super::console::{check_interface, with_vnc_port};
+use super::console::with_vnc_port;
 use super::order::{by_serial, nodes_in_order};
 use crate::cluster::{Change, Cluster, edited, find_node, node_tenancy};
 use crate::http::call::Call;
@@ -409,7 +409,6 @@ impl Node {
         };
         let wanted = with(base, &draft.slots);
         let composed = compose(&driver, Some(self.id), &wanted, &cluster.options().enabled)?;
-        check_interface(cluster, &driver, &composed.console)?;
         let interfaces = if changes_driver {
             draft.edit(NodeEdit::Driver(driver));
             composed
@@ -437,7 +436,6 @@ fn new_record(cluster: &Cluster, draft: Draft) -> Result<NodeRecord, ApiError> {
     let wanted = with(Interfaces::default(), &draft.slots);
     let enabled = &cluster.options().enabled;
     record.interfaces = compose(&record.driver, Some(record.id), &wanted, enabled)?;
-    check_interface(cluster, &record.driver, &record.interfaces.console)?;
     Ok(record)
 }
 

@@ -6,7 +6,6 @@ use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
-use baton_model::level::Feature;
 use baton_model::machine::{BmcCommand, PowerAction};
 use baton_model::node::edit::Refused;
 use baton_model::node::power::{PowerRequest, show};
@@ -74,31 +73,23 @@ pub(crate) async fn change(
     {
         return Ok(());
     }
-    let caller = if source == Source::Fence && cluster.state().has(Feature::FenceCaller) {
+    let caller = if source == Source::Fence {
         Caller::Fence
-    } else if matches!(source, Source::Emergency | Source::Fence)
-        && cluster.state().has(Feature::EmergencyOff)
-    {
+    } else if source == Source::Emergency {
         Caller::Emergency
     } else if call.access.is_compute()
         || call.access.has_name_of_compute() && compute_power::corrects_server(cluster, node)
         || node.held.is_some() && source == Source::Api && may_be_compute(call)
     {
         compute_power::caller(cluster, node, request, author)?
-    } else if (call.is_metal3 || source == Source::Api && may_be_compute(call))
-        && cluster.state().has(Feature::Protections)
-    {
+    } else if call.is_metal3 || source == Source::Api && may_be_compute(call) {
         Caller::Program
-    } else if let Source::Fleet(caller) = source
-        && cluster.state().has(Feature::Protections)
-    {
+    } else if let Source::Fleet(caller) = source {
         caller
     } else {
         Caller::Operator
     };
-    let is_paced = source != Source::Api
-        && caller == Caller::Operator
-        && cluster.state().has(Feature::PacedPower);
+    let is_paced = source != Source::Api && caller == Caller::Operator;
     let work = if is_paced {
         NodeRequest::PacedPower((request, timeout_s))
     } else {

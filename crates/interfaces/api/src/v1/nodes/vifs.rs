@@ -10,7 +10,6 @@ use crate::http::reply::Reply;
 use baton_model::command::Command;
 use baton_model::driver::python::is_truthy;
 use baton_model::hardware::NetworkInterface;
-use baton_model::level::Feature;
 use baton_model::machine::{self, CallResponse, ProvisionCall, Tenant};
 use baton_model::node::boot::unsupported;
 use baton_model::node::intent::Rewiring;
@@ -179,9 +178,8 @@ async fn rewire(
     // attach needs no request to the conductor. But the operation would not unbind a VIF that was
     // removed from the records, so a detach does need a request.
     let is_in_work = state.is_working() || state.is_waiting();
-    let is_reserved = state.reserves_vifs() && cluster.state().has(Feature::ReservedVifs);
     let may_be_bound =
-        state.is_deployed() || is_reserved || is_in_work && rewiring != Rewiring::Attach;
+        state.is_deployed() || state.reserves_vifs() || is_in_work && rewiring != Rewiring::Attach;
     if !(may_be_bound && cluster.options().provided.has_networks(node)) {
         return Ok(());
     }
@@ -195,7 +193,7 @@ async fn rewire(
     match result {
         // No switch port depends on a reservation. The next deployment binds the VIFs of the
         // record, and frees a former VIF that still has the MAC address.
-        Err(error) if is_reserved && current == Some(state) => {
+        Err(error) if state.reserves_vifs() && current == Some(state) => {
             tracing::warn!(node = %node.id, ?error, "could not update the port of a VIF in Neutron");
             Ok(())
         }

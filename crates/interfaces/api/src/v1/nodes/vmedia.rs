@@ -8,7 +8,6 @@ use crate::http::error::ApiError;
 use crate::http::reply::Reply;
 use baton_model::authority::authors::record_medium_author;
 use baton_model::hardware::ManagementInterface;
-use baton_model::level::Feature;
 use baton_model::machine::{self, BmcCommand, CallResponse};
 use baton_model::mask::MASK;
 use baton_model::node::boot::unsupported;
@@ -50,13 +49,12 @@ async fn send_insert(
     command: BmcCommand,
 ) -> Result<(), ApiError> {
     let project = call.access.project()?;
-    let has_authors = cluster.state().has(Feature::FormerProjectValues);
     let note = |node: &NodeRecord| Ok(Vec::from_iter(record_medium_author(node, project)));
-    if has_authors && project.is_some() {
+    if project.is_some() {
         cluster.edit(call, note).await?;
     }
     cluster.send(call, node, command).await?;
-    if has_authors && project.is_none() {
+    if project.is_none() {
         cluster.edit(call, note).await?;
     }
     Ok(())
@@ -145,10 +143,6 @@ pub(crate) async fn eject(cluster: Handle, call: Call) -> Result<Reply, ApiError
         .collect::<Result<Vec<_>, _>>()?;
     kinds.sort_unstable();
     kinds.dedup();
-    if !cluster.state().has(Feature::EjectSeveralMedia) {
-        // The node's conductor may understand only one kind. The CD comes first.
-        kinds.truncate(1);
-    }
     let command = BmcCommand::EjectMedia((!kinds.is_empty()).then(|| kinds.join(",").into()));
     change(&cluster, &call, command).await
 }

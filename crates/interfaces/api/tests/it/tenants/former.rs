@@ -2,9 +2,9 @@
 
 use super::{ADMIN, BLUE, Machine, RED, Site, TO_AVAILABLE};
 use baton_model::command::{Command, EditNode, NodeChange};
-use baton_model::level::{Feature, LEVEL};
 use baton_model::nic;
 use baton_model::node::edit::NodeEdit;
+use baton_model::node::kept::Kept;
 use baton_model::node::provision::Verb;
 use serde_json::{Value, json};
 
@@ -26,14 +26,8 @@ fn address() -> Value {
 
 #[tokio::test]
 async fn only_the_address_of_a_lessee_ends() {
-    let before = Feature::FormerProjectValues.level() - 1;
-    for (level, author, stays) in [
-        (LEVEL, BLUE, false),
-        (LEVEL, RED, true),
-        (LEVEL, ADMIN, true),
-        (before, BLUE, true),
-    ] {
-        let site = Site::with("{}", level).await;
+    for (author, stays) in [(BLUE, false), (RED, true), (ADMIN, true)] {
+        let site = Site::new().await;
         let node = leased(&site).await;
         let extra = json!({"static_address": address(), "primary_mac": "none", "note": "a"});
         set(&site, author, &node, "extra", extra.clone()).await;
@@ -43,6 +37,22 @@ async fn only_the_address_of_a_lessee_ends() {
         let expected = if stays { extra } else { json!({"note": "a"}) };
         assert_eq!(nic::extra(&site.record(&node)), expected, "{author}");
     }
+}
+
+/// Before feature level 8, the authors of addresses were not stored.
+#[tokio::test]
+async fn an_address_without_an_author_stays() {
+    let site = Site::new().await;
+    let node = leased(&site).await;
+    let extra = json!({"static_address": address()});
+    let kept = Kept::field("extra", &extra);
+    site.0.cluster.apply(Command::NodeEdit(EditNode {
+        node: node.id,
+        expect: None,
+        edits: vec![NodeEdit::Keep(kept)],
+    }));
+    set(&site, ADMIN, &node, "lessee", json!("green")).await;
+    assert_eq!(nic::extra(&site.record(&node)), extra);
 }
 
 #[tokio::test]

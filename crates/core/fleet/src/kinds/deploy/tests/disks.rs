@@ -276,7 +276,7 @@ fn a_software_raid_is_created_again_only_after_a_cleaning_and_without_a_hint() {
         ..Deployment::default()
     };
     let steps = |node: &NodeRecord, arrays| {
-        let plan = Plan::new(&ClusterState::default(), node, &wanted, arrays);
+        let plan = Plan::new(&crate::empty_state(), node, &wanted, arrays);
         plan.arguments.get("deploy_steps").map(Value::to_string)
     };
     assert!(steps(&node, Arrays::Kept).unwrap().contains(ROOT_VOLUME));
@@ -311,7 +311,7 @@ fn each_of_two_deployments_writes_the_root_volume_or_warns() {
                 raid,
                 ..Deployment::default()
             };
-            let plan = Plan::new(&ClusterState::default(), &node, &wanted, arrays);
+            let plan = Plan::new(&crate::empty_state(), &node, &wanted, arrays);
             let steps = plan.arguments.get("deploy_steps").map(Value::to_string);
             let keeps_root = steps.as_ref().is_some_and(|all| all.contains(ROOT_VOLUME));
             let creates_raid = steps.is_some() && !keeps_root;
