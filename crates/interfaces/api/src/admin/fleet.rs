@@ -60,13 +60,14 @@ fn each_selected(
     (impact, skips_unknown): (Impact, bool),
     mut visit: impl FnMut(&ClusterState, &Arc<NodeRecord>),
 ) -> Result<(usize, Option<String>), AdminError> {
-    let selector = Matcher::parse(select).map_err(AdminError::of_select)?;
+    let selector = Matcher::of_request(select, state).map_err(AdminError::of_select)?;
     // Clients warn of their own arguments.
     Selector::new([select])
         .check(impact)
         .map_err(AdminError::of_select)?;
-    let (now, mut slip) = (admin.ports.env.clock.wall(), None);
-    let mut expected = selector.expected(state);
+    let now = admin.ports.env.clock.wall();
+    let mut slip = selector.ineffective_owner(state);
+    let mut expected = selector.expected();
     for node in selector.candidates(state) {
         expected.observe(state, node);
         if selector.matches(state, node, now) {
@@ -75,9 +76,6 @@ fn each_selected(
             visit(state, node);
         }
     }
-    if let Some(text) = selector.ambiguity(state) {
-        return Err(AdminError::of_select(text));
-    }
     let skipped = skips_unknown.then(|| expected.skip_names()).flatten();
     if let Some(text) = expected.missing() {
         return Err(AdminError::not_found(format!("select: {text}")));
@@ -85,10 +83,7 @@ fn each_selected(
     let warning = impact.judge(slip).map_err(AdminError::of_select)?;
     Ok((
         state.node_count(),
-        skipped
-            .or(warning)
-            .or(selector.warning(state))
-            .or_else(|| selector.unused_term(state)),
+        skipped.or(warning).or_else(|| selector.unused_term(state)),
     ))
 }
 

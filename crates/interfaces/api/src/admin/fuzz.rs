@@ -11,7 +11,7 @@ pub fn selector(text: &str, state: &ClusterState) {
     };
     let narrower = Matcher::parse(&format!("{text} maintenance=no")).ok();
     let candidates = Vec::from_iter(selector.candidates(state).map(|node| node.id));
-    let (mut expected, now) = (selector.expected(state), WallMs(1 << 40));
+    let (mut expected, now) = (selector.expected(), WallMs(1 << 40));
     for node in state.nodes() {
         expected.observe(state, node);
         if selector.matches(state, node, now) {
@@ -22,6 +22,6 @@ pub fn selector(text: &str, state: &ClusterState) {
             assert!(!narrower.matches(state, node, now));
         }
     }
-    drop((expected.missing(), selector.warning(state)));
+    drop((expected.missing(), selector.ineffective_owner(state)));
     drop(selector.unused_term(state));
 }

@@ -37,12 +37,6 @@ const RANGES_MAX: usize = 20_000;
 /// A pattern with fewer digits fits some UUID by chance: `db*` fits one in 256.
 const UUID_DIGITS_MIN: usize = 4;
 
-/// The key for the project that owns a node. It is also the former key for `conductor`, and keeps
-/// that meaning for values that fit no node's project.
-const DEPRECATED_KEY: &str = "owner";
-const AMBIGUOUS_OWNER: &str = "`owner` may mean the conductor or the project of a node; write `conductor` for the conductor. \
-                       `baremetal node list --owner` lists the nodes of a project";
-
 /// A parsed selector.
 #[derive(Debug, Default)]
 pub(super) struct Matcher {
@@ -108,8 +102,6 @@ struct NodeFilter {
     /// The patterns that contain host ranges.
     ranges: Vec<HostRange>,
     is_negated: bool,
-    /// For `owner`: whether it stands for `conductor`. Computed when the first node is matched.
-    means_conductor: OnceLock<bool>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -266,7 +258,7 @@ const KEYS: [(&str, FilterKey); 21] = [
     ("error", FilterKey::Error),
     ("find", FilterKey::Find),
     ("image", FilterKey::Image),
-    (DEPRECATED_KEY, FilterKey::Owner),
+    ("owner", FilterKey::Owner),
     ("lessee", FilterKey::Lessee),
 ];
 
@@ -299,6 +291,32 @@ impl Matcher {
         ] {
             if count > max {
                 return Err(format!("the selector has more than {max} {what}"));
+            }
+        }
+        Ok(selector)
+    }
+
+    /// Parses the selector of a request.
+    ///
+    /// # Errors
+    /// A term is invalid, or a value of `owner` fits a conductor. `owner` used to stand for
+    /// `conductor`, and a script that means that would select other nodes than it expects.
+    pub(super) fn of_request(text: &str, state: &ClusterState) -> Result<Self, String> {
+        let selector = Self::parse(text)?;
+        let owners = selector
+            .tests
+            .iter()
+            .filter(|test| test.of == FilterKey::Owner);
+        for test in owners {
+            let mut hosts = state.conductors().values().map(|one| &*one.host);
+            if let Some(host) = hosts.find(|host| test.matches(host)) {
+                let operator = if test.is_negated { "!=" } else { "=" };
+                return Err(format!(
+                    "`owner{operator}` selects by project, but its value fits the conductor \
+                     {host}; write `conductor{operator}` for a conductor. For a project, give its \
+                     whole name; if a conductor has that name too, name the nodes that \
+                     `baremetal node list --owner NAME` lists"
+                ));
             }
         }
         Ok(selector)
@@ -337,7 +355,7 @@ impl Matcher {
     /// Returns the terms that each must match at least one node, because a term without a match is
     /// probably a typo. These terms are the names without `*`, and the values of negated free-form
     /// filters, such as `r1` in `rack!=r1`.
-    pub(super) fn expected(&self, state: &ClusterState) -> Expected {
+    pub(super) fn expected(&self) -> Expected {
         let names = self.names.iter();
         let marks = names
             .clone()
@@ -346,8 +364,7 @@ impl Matcher {
             .tests
             .iter()
             .filter(|test| test.is_negated && test.of.is_free_form());
-        let values =
-            tests.flat_map(|test| test.wanted.iter().map(|wanted| (test.key(state), wanted)));
+        let values = tests.flat_map(|test| test.wanted.iter().map(|wanted| (test.of, wanted)));
         // `none` is valid even if no node has it, as in `conductor=none`.
         let values = values.filter(|(_, wanted)| *wanted != "none");
         Expected {
@@ -357,29 +374,15 @@ impl Matcher {
         }
     }
 
-    /// Returns a warning if the selector uses the deprecated key.
-    pub(super) fn warning(&self, state: &ClusterState) -> Option<String> {
-        let is_former = self.tests.iter().any(|test| test.key(state) != test.of);
-        is_former.then(|| {
-            format!(
-                "no node has such a project, so this `{DEPRECATED_KEY}=` counts as `conductor=`"
-            )
-        })
-    }
-
-    /// Returns an error message if `owner` fits both a project and a conductor.
-    pub(super) fn ambiguity(&self, state: &ClusterState) -> Option<&'static str> {
-        let mut tests = self
-            .tests
-            .iter()
-            .filter(|test| test.key(state) == FilterKey::Owner);
-        let has_host = |test: &NodeFilter| {
-            state
-                .conductors()
-                .values()
-                .any(|one| test.matches(&one.host))
+    /// Describes an `owner=none` that excludes no node. It used to stand for `conductor=none`.
+    pub(super) fn ineffective_owner(&self, state: &ClusterState) -> Option<String> {
+        let wants_none = |test: &NodeFilter| {
+            test.of == FilterKey::Owner && !test.is_negated && test.matches("none")
         };
-        tests.any(has_host).then_some(AMBIGUOUS_OWNER)
+        let text = "no node has an owner, so `owner=none` matches all nodes: leave it out, or \
+                    write `conductor=none` for the nodes without a conductor";
+        (self.tests.iter().any(wants_none) && state.nodes().all(|node| node.owner.is_none()))
+            .then(|| text.to_owned())
     }
 
     /// Returns the patterns that are matched against UUIDs. A pattern is used for UUIDs only if it
@@ -501,7 +504,6 @@ impl NodeFilter {
                 wanted: Vec::new(),
                 ranges: Vec::new(),
                 is_negated: !is_older,
-                means_conductor: OnceLock::new(),
             });
         }
         let (key, value) = word.split_once('=').unwrap_or((word, ""));
@@ -545,24 +547,7 @@ impl NodeFilter {
             wanted,
             ranges,
             is_negated,
-            means_conductor: OnceLock::new(),
         })
-    }
-
-    /// Returns the key that the filter stands for.
-    fn key(&self, state: &ClusterState) -> FilterKey {
-        let means_conductor = || {
-            let has_none = self.wanted.iter().any(|wanted| wanted == "none");
-            let mut projects = state.nodes().filter_map(|node| node.owner.as_deref());
-            !(has_none && self.is_negated
-                || projects.any(|project| has_none || self.matches(project)))
-        };
-        match self.of {
-            FilterKey::Owner if *self.means_conductor.get_or_init(means_conductor) => {
-                FilterKey::Conductor
-            }
-            key => key,
-        }
     }
 
     fn fits(&self, state: &ClusterState, node: &NodeRecord, now: WallMs) -> bool {
@@ -583,7 +568,7 @@ impl NodeFilter {
             let has_one = all.iter().any(|one| self.matches(one.kind.as_str()));
             return (has_one || all.is_empty() && self.matches("none")) != self.is_negated;
         }
-        self.matches(&self.key(state).value(state, node)) != self.is_negated
+        self.matches(&self.of.value(state, node)) != self.is_negated
     }
 
     fn matches(&self, has: &str) -> bool {

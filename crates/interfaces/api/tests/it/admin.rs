@@ -541,7 +541,7 @@ async fn the_feature_level_of_the_cluster_can_be_behind_that_of_a_member() {
 async fn a_lock_is_broken_by_its_id_and_with_a_reason() {
     let world = World::new();
     let id = world.enroll("one").await;
-    let intent = world.cluster.lock(id);
+    let intent = world.cluster.begin_verifying(id);
     let api = admin(&world);
     let locks = get(&api, "/admin/v1/locks").await;
     assert_eq!(locks["total"], 1);
@@ -715,46 +715,94 @@ async fn a_pin_moves_one_node_and_holds_while_its_conductor_is_up() {
     assert_eq!(get(&api, "/admin/v1/pins").await["total"], 0);
 }
 
-/// The selector still accepts `owner=` as an alias of `conductor=`, but in Ironic `owner` is a
-/// project. A user who means a project must not select a conductor's nodes by accident, and then
-/// power them off.
+/// Returns the names that a selector matches, and the warning about it.
+async fn select(world: &World, word: &str) -> (Value, Value) {
+    let mut fleet = get(&admin(world), &format!("/admin/v1/fleet?select={word}")).await;
+    let mut names: Vec<String> = serde_json::from_value(fleet["name"].take()).expect("names");
+    names.sort();
+    (names.into(), fleet["warning"].take())
+}
+
+async fn set_owner(world: &World, project: &str) {
+    let patch = json!([{"op": "add", "path": "/owner", "value": project}]);
+    world.patch("/v1/nodes/one", patch).await.expect(200);
+}
+
 #[tokio::test]
-async fn the_former_word_for_a_conductor_selects_nothing_that_may_mean_a_project() {
+async fn the_filter_owner_selects_by_project() {
+    let world = World::new();
+    world.enroll("one").await;
+    world.enroll("two").await;
+    assert_eq!(
+        select(&world, "owner=rack-9").await,
+        (json!([]), Value::Null)
+    );
+    assert_eq!(
+        select(&world, "owner!=none").await,
+        (json!([]), Value::Null)
+    );
+    set_owner(&world, "Rack-9").await;
+    for (word, names) in [
+        ("owner=rack-9", json!(["one"])),
+        ("owner=*-9,red", json!(["one"])),
+        ("owner!=none", json!(["one"])),
+        ("owner!=rack-9", json!(["two"])),
+        ("owner=none", json!(["two"])),
+        ("lessee=none", json!(["one", "two"])),
+        ("lessee=rack-9", json!([])),
+        ("lessee=rack-1", json!([])),
+        ("conductor=rack-1", json!(["one", "two"])),
+    ] {
+        assert_eq!(select(&world, word).await, (names, Value::Null), "{word}");
+    }
+}
+
+/// A script that still means `conductor!=` would otherwise select the whole fleet.
+#[tokio::test]
+async fn the_filter_owner_refuses_the_name_of_a_conductor() {
     let world = World::new();
     world.enroll("one").await;
     let api = admin(&world);
-    let select = async |word: &str| {
-        let path = format!("/admin/v1/fleet?select={word}");
-        let (status, body) = admin_request(&api, Method::GET, &path, None).await;
-        let fleet: Value = serde_json::from_slice(&body).expect("JSON");
-        (
-            status.as_u16(),
-            fleet["name"].clone(),
-            fleet["warning"].is_string(),
-        )
-    };
-    let (one, none) = (json!(["one"]), json!([]));
-    assert_eq!(select("conductor=rack-1").await, (200, one.clone(), false));
-    assert_eq!(select("owner=rack-1").await, (200, one.clone(), true));
-    assert_eq!(select("owner=none").await, (200, none.clone(), true));
-    assert_eq!(select("owner!=none").await, (200, none.clone(), false));
-
-    let patch = json!([{"op": "add", "path": "/owner", "value": "Rack-9"}]);
-    world.patch("/v1/nodes/one", patch).await.expect(200);
-    assert_eq!(select("owner=rack-1").await, (200, one.clone(), true));
-    assert_eq!(select("owner!=rack-1").await, (200, none.clone(), true));
-    for (word, names) in [
-        ("owner=rack-9", &one),
-        ("owner!=none", &one),
-        ("lessee=none", &one),
-        ("owner!=rack-9", &none),
-        ("owner=none", &none),
-        ("lessee=rack-9", &none),
-    ] {
-        assert_eq!(select(word).await, (200, names.clone(), false), "{word}");
+    for project in ["red", "rack-1"] {
+        set_owner(&world, project).await;
+        for (word, advice) in [
+            ("owner=rack-1", "`conductor=`"),
+            ("owner=red,RACK-1", "`conductor=`"),
+            ("owner=rack-*", "`conductor=`"),
+            ("owner!=rack-1", "`conductor!=`"),
+        ] {
+            for path in [
+                "/admin/v1/fleet",
+                "/admin/v1/baselines",
+                "/metrics/machines",
+            ] {
+                let path = format!("{path}?select={word}");
+                let (status, body) = admin_request(&api, Method::GET, &path, None).await;
+                let text = String::from_utf8_lossy(&body);
+                assert!(status == 400 && text.contains(advice), "{path}: {text}");
+            }
+        }
     }
-    assert_eq!(select("owner=rack-*").await.0, 400);
-    assert_eq!(select("conductor!=none").await, (200, one, false));
+    let listed = world.get("/v1/nodes?owner=rack-1").await.json();
+    assert_eq!(listed["nodes"][0]["name"], "one", "as the refusal advises");
+}
+
+/// A script that still means `conductor=none` selects the whole fleet.
+#[tokio::test]
+async fn owner_none_is_a_slip_while_no_node_has_an_owner() {
+    let world = World::new();
+    world.enroll("one").await;
+    world.enroll("two").await;
+    let (names, warning) = select(&world, "owner=none").await;
+    assert_eq!(names, json!(["one", "two"]));
+    assert!(warning.to_string().contains("`conductor=none`"));
+    let body = json!({"select": "owner=none", "dry_run": true});
+    let erase = async || crate::bulk::post(&world, "erase", None, body.clone()).await;
+    let (status, text) = erase().await;
+    assert!(status == 400 && text.contains("`conductor=none`"), "{text}");
+    set_owner(&world, "red").await;
+    let (status, text) = erase().await;
+    assert!(status == 200 && text.contains("two"), "{text}");
 }
 
 #[tokio::test]

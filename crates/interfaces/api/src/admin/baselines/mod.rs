@@ -199,8 +199,8 @@ pub(super) async fn list(
 }
 
 fn report(admin: &Admin, query: wire::BaselineQuery) -> JsonResult<wire::Baselines> {
-    let selector = Matcher::parse(&query.select).map_err(AdminError::of_select)?;
     let state = &admin.ports.state.copy();
+    let selector = Matcher::of_request(&query.select, state).map_err(AdminError::of_select)?;
     let runbooks: Vec<_> = match &query.runbook {
         Some(name) => vec![named(admin, name)?],
         None => {

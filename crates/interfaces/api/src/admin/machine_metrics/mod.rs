@@ -42,7 +42,8 @@ pub(super) async fn scrape(
     Query(query): Query<ScrapeQuery>,
 ) -> Result<Response, AdminError> {
     let unavailable = |text| AdminError::new(StatusCode::SERVICE_UNAVAILABLE, text);
-    let selector = Matcher::parse(&query.select).map_err(AdminError::of_select)?;
+    let selector = Matcher::of_request(&query.select, &admin.ports.state.copy())
+        .map_err(AdminError::of_select)?;
     // A conductor that is cut off would report old values for nodes that others have taken over.
     let lease = async {
         while admin.ports.lease.remaining().is_zero() {

@@ -63,7 +63,7 @@ fn ids(state: &ClusterState, is_wanted: impl Fn(&NodeRecord) -> bool) -> Vec<Nod
 }
 
 fn missing(state: &ClusterState, text: &str) -> Option<String> {
-    let mut expected = Matcher::parse(text).unwrap().expected(state);
+    let mut expected = Matcher::parse(text).unwrap().expected();
     state.nodes().for_each(|node| expected.observe(state, node));
     expected.missing()
 }
