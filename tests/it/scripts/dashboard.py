@@ -29,7 +29,7 @@ VIEWS = {
     "#/racks": "1 with 10 machines",
     "#/add": "Add machines from a file",
     "#/baselines": "setting BootRetryEnabled" + MARKUP,
-    "#/baselines/1": "skipped: its state has changed",
+    "#/operations/1": "skipped: its state has changed",
     "#/operations": "Rollout 1finished0 of 1 done, 1 failedBaseline CUSTOM_WEB",
     "#/cluster": "conductor-2",
     "#/node/sim-00005": "Fan 20 RPMCritical",

@@ -83,7 +83,7 @@ export const add = ({ root }) => {
         // Each retry brings the BMC closer to locking the account.
         retry.checked = false;
         const next = el('a', { href: '#/fleet' }, 'Select machines in the fleet to deploy them');
-        follow({ title: 'Add machines', next, hasNodes: false }, '/admin/v1/enroll', { ...body, trust, as_of: planned.as_of ?? undefined }, total);
+        follow({ title: 'Add machines', next, hasNodes: false }, '/admin/v1/enroll', { ...body, trust, as_of: planned.as_of }, total);
       });
     } catch (error) {
       content = section('Preview', null, note(el('span', { class: 'bad-text', role: 'alert' }, prose(error.message))));

@@ -22,8 +22,7 @@ let running = false;
 /** `#/fleet?select=state=active` as the name of a view, what is behind it, and its parameters. */
 const place = () => {
   const [path, query] = location.hash.replace(/^#\/?/, '').split('?');
-  // `#/baselines/ID` is the former address of a rollout.
-  const [name, rest] = path.replace(/^baselines(?=\/.)/, 'operations').split('/');
+  const [name, rest] = path.split('/');
   return { name: VIEWS[name] ? name : '', rest: decodeURIComponent(rest ?? ''), query: new URLSearchParams(query) };
 };
 

@@ -148,7 +148,7 @@ export const run = async (action, select, onStart, chosen = new Set()) => {
   const body = {
     select,
     digest: isEmergency ? undefined : plan.digest,
-    as_of: plan.as_of ?? undefined,
+    as_of: plan.as_of,
     reason: needsReason ? agreed : undefined,
   };
   /** @type {Send} */

@@ -244,7 +244,7 @@ export const machine = ({ root, rest: name }) => {
         node.driver && fact('Driver', [node.driver, node.resource_class].filter(Boolean).join(', ')),
         bmc && fact('BMC address', el('span', { class: 'mono' }, bmc)),
         macs && fact('Ports', el('span', { class: 'mono' }, macs)),
-        record?.owner && fact('Owner', el('span', { class: 'mono' }, node.owner)),
+        record?.owner && fact('Owner', el('span', { class: 'mono' }, record.owner)),
       ].flat().filter(Boolean));
       const allows = (action) => !known.refusals[action];
       const actions = useful(node).filter((action) => allows(action.name));
