@@ -13,6 +13,7 @@
 use super::error::ApiError;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, StatusCode, header};
+use baton_model::url::Url;
 
 /// Refuses a modifying request from a page of another site. `names` are the host names under which
 /// clients reach this listener, each with its port if the URL has one.
@@ -55,16 +56,18 @@ pub(crate) fn name_of(request: &Parts) -> &str {
 
 /// Whether `origin` refers to the host `name`. Browsers omit the default port and use lower case.
 fn is_same_origin(origin: &str, name: &str) -> bool {
-    let (rest, port) = match origin.split_once("://") {
-        Some(("http", rest)) => (rest, ":80"),
-        Some(("https", rest)) => (rest, ":443"),
+    let origin = Url::split(origin);
+    let port = match origin.scheme() {
+        Some("http") => ":80",
+        Some("https") => ":443",
         _ => return false,
     };
     let bare = |text: &str| {
         let text = text.to_ascii_lowercase();
         text.strip_suffix(port).map(str::to_owned).unwrap_or(text)
     };
-    !rest.is_empty() && bare(rest) == bare(name)
+    let is_origin = origin.login.is_none() && origin.path.is_empty() && origin.query.is_none();
+    is_origin && !origin.host.is_empty() && bare(origin.host) == bare(name)
 }
 
 /// Whether the body is declared as JSON. An HTML form cannot send that content type.
@@ -145,6 +148,8 @@ mod tests {
             ("https://bm.example", "bm.example:80", false),
             ("http://bm.example:8080", "bm.example", false),
             ("http://[::1]:6385", "[::1]:6385", true),
+            ("http://bm.example/page", "bm.example", false),
+            ("http://me@bm.example", "bm.example", false),
             ("http://", "", false),
             ("null", "null", false),
             ("file://", "", false),

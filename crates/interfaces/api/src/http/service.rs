@@ -23,6 +23,7 @@ use axum::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, heade
 use axum::response::{IntoResponse, Response};
 use baton_model::env::Env;
 use baton_model::state::StateView;
+use baton_model::url::Url;
 use bytes::Bytes;
 use prometheus_client::registry::Registry;
 use std::error::Error;
@@ -285,7 +286,7 @@ impl Inner {
         if parts.method == Method::HEAD && !matches!(parts.uri.path(), "/" | "/v1") {
             return Err(ApiError::no_method());
         }
-        let public = base.split('/').nth(2).unwrap_or_default();
+        let public = Url::split(&base).host;
         refuse_foreign_page(&parts, &[name_of(&parts), public])?;
         let reservation = self.budget.reservation(account.clone());
         let body = Arc::new(RequestBody::new(parts.uri.path(), body, reservation)?);

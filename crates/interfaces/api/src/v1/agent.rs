@@ -34,6 +34,7 @@ use baton_model::object::Kind;
 use baton_model::port::node::NodeRequest;
 use baton_model::secret::is_same;
 use baton_model::text::one_line;
+use baton_model::url::Url;
 use refusal::{ERROR_CHARS_MAX, Reason, Refusal};
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value, json};
@@ -267,10 +268,11 @@ async fn forward_heartbeat(cluster: &Cluster, call: &Call) -> Result<Reply, ApiE
         .filter(|node| Ramdisk::of(node).is_some())
         .ok_or_else(resource_not_found)?;
     let url = arguments.text("callback_url")?;
-    let is_secure = url.starts_with("https://");
-    if !is_secure && !url.starts_with("http://") {
-        return Err(ApiError::bad("callback_url must be an http or https URL"));
-    }
+    let is_secure = match Url::split(url).scheme() {
+        Some("https") => true,
+        Some("http") => false,
+        _ => return Err(ApiError::bad("callback_url must be an http or https URL")),
+    };
     if !is_secure && cluster.options().require_tls {
         return Err(ApiError::bad(NO_TLS));
     }

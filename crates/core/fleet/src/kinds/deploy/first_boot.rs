@@ -10,13 +10,13 @@ use baton_admin_types::FirstBoot;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::system::{MARKER, PLACEHOLDER};
 use baton_model::rollout::Deployment;
-use baton_model::url::data_url;
+use baton_model::url::{Url, data_url};
 use serde_json::{Map, Value, json};
 
 /// Chooses by the names that the distributions with Ignition give their files.
 pub(super) fn of_image(url: &str) -> FirstBoot {
-    let path = url.split('?').next().unwrap_or_default().to_lowercase();
-    let file = path.rsplit('/').next().unwrap_or_default();
+    let in_path = Url::split(url).path.rsplit_once('/');
+    let file = in_path.map_or(url, |(_, file)| file).to_lowercase();
     let names = ["coreos", "fcos", "rhcos", "scos-", "flatcar"];
     if names.iter().any(|name| file.contains(name)) {
         FirstBoot::Ignition

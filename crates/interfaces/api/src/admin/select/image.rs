@@ -3,6 +3,7 @@
 use super::glob_matches;
 use crate::admin::details::{image_name, image_source};
 use baton_model::node::record::NodeRecord;
+use baton_model::url::Url;
 use serde_json::Value;
 
 /// Whether a value in lower case is the file name, the URL or the checksum of the node's image. A
@@ -20,16 +21,18 @@ pub(super) fn fits(wanted: &[String], node: &NodeRecord) -> bool {
             .flatten()
             .any(|sum| sum.trim().eq_ignore_ascii_case(value))
     };
-    // A signed URL has another query each time.
-    let plain = |url: &str| {
-        url.split('?')
-            .next()
-            .unwrap_or_default()
-            .trim_start_matches("file://")
-            .to_owned()
-    };
     wanted.iter().any(|value| match value.contains('/') {
-        true => plain(value) == plain(&source),
+        true => location(value) == location(&source),
         false => glob_matches(value, &name) || is_checksum(value),
     })
+}
+
+/// Returns what identifies an image in its URL or path. A signed URL has another query each time.
+fn location(source: &str) -> Url<'_> {
+    let mut url = Url::split(source);
+    url.query = None;
+    if url.scheme() == Some("file") {
+        url.prefix = "";
+    }
+    url
 }

@@ -11,6 +11,7 @@ use baton_model::hardware::VendorInterface::{self, Fake, Ipmitool, Redfish};
 use baton_model::json::Json;
 use baton_model::machine::{self, BmcCommand, CallResponse};
 use baton_model::node::record::NodeRecord;
+use baton_model::url::Url;
 use serde_json::{Map, Value, json};
 
 /// A method of a vendor interface.
@@ -284,11 +285,9 @@ fn subscription(mut given: Map<String, Value>) -> Result<Map<String, Value>, Api
         ],
     )?;
     let url = given.get("Destination").and_then(Value::as_str);
-    let is_url = url
-        .and_then(|url| url.split_once("://"))
-        .is_some_and(|(scheme, rest)| {
-            !scheme.is_empty() && !rest.starts_with(['/', '?', '#']) && !rest.is_empty()
-        });
+    let is_url = url.map(Url::split).is_some_and(|url| {
+        url.scheme().is_some_and(|scheme| !scheme.is_empty()) && !url.host.is_empty()
+    });
     if !is_url {
         let shown = given.get("Destination").cloned().unwrap_or_default();
         return Err(ApiError::bad(format!(

@@ -114,7 +114,7 @@ pub(crate) async fn insert(cluster: Handle, call: Call) -> Result<Reply, ApiErro
     let device = arguments.text("device_type")?;
     kind_of(device)?;
     let image = arguments.text("image_url")?;
-    if !image.contains("://") {
+    if Url::split(image).scheme().is_none() {
         return Err(ApiError::bad("image_url is not a URL"));
     }
     if device != "cdrom" {
