@@ -134,21 +134,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reports_have_the_texts_that_older_conductors_parse() {
-        use EntryKind::{AgentRefused, NotServed, UnknownAgent, UnknownMachine};
-        for kind in [AgentRefused, NotServed, UnknownAgent, UnknownMachine] {
-            let (details, advice) = ("a: b".to_owned(), "Check it");
-            let entry = BootReport {
-                kind,
-                details,
-                advice,
-            }
-            .entry();
-            assert_eq!(crate::compat::texts::entry(entry.text()), entry);
-        }
-    }
-
-    #[test]
     fn only_mac_addresses_are_quoted() {
         let mac = "52:54:00:00:00:01";
         let forged = "\u{1b}[2J\nERROR: a:b:c:";

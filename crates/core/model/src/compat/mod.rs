@@ -1,7 +1,7 @@
-//! Code that only former versions of baton need. Each module names those versions.
+//! Reads the records and replays the log entries of former versions. Each module names those
+//! versions.
 
 pub(crate) mod broken_lock;
-pub mod forwarding;
-pub mod protections;
+pub(crate) mod protections;
 pub(crate) mod rollout_request;
 pub mod texts;

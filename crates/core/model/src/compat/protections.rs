@@ -4,7 +4,7 @@
 
 use super::texts;
 use crate::ids::{IntentId, WallMs};
-use crate::node::edit::{NodeEdit, clip};
+use crate::node::edit::clip;
 use crate::node::held::HoldReason;
 use crate::node::protection::{Protection, ProtectionKind};
 use crate::node::provision::ProvisionState::{InspectWait, Inspecting, RescueWait, Rescuing};
@@ -76,23 +76,5 @@ pub(crate) fn enter_maintenance(node: &mut NodeRecord, fault: Fault, reason: &st
 pub(crate) fn leave_maintenance(node: &mut NodeRecord, fault: Fault) {
     if node.maintenance && node.fault == Some(fault) {
         (node.maintenance, node.maintenance_reason, node.fault) = (false, None, None);
-    }
-}
-
-/// Returns the edit that comes closest to `edit` below feature level 5; `None` if there is none.
-#[must_use]
-pub fn former_edit(node: &NodeRecord, edit: NodeEdit) -> Option<NodeEdit> {
-    let maintenance = |on, reason| NodeEdit::Maintenance { on, reason };
-    match edit {
-        // The maintenance of a power fault ends by itself.
-        NodeEdit::Protect((ProtectionKind::Fence, _)) => {
-            let has_room = !node.maintenance || node.fault == Some(Fault::Power);
-            has_room.then(|| maintenance(true, Some(texts::FENCED.into())))
-        }
-        NodeEdit::Protect(_) => None,
-        NodeEdit::Lift(kind) => {
-            (kind.is_maintenance() && node.is_protected_by(kind)).then(|| maintenance(false, None))
-        }
-        other => Some(other),
     }
 }

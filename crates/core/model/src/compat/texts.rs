@@ -1,11 +1,9 @@
-//! Recognises messages that have no kind: conductors up to 0.3.0 send and store only the text, and
-//! so do later ones until feature level 4. No other module may search baton's own
-//! messages, which `xtask tidy` checks.
+//! Recognises messages that have no kind: below feature level 4, records have only the text. No
+//! other module may search baton's own messages, which `xtask tidy` checks.
 //!
 //! The texts are those of the released versions, so they never change.
 
 use crate::node::error_info::{ErrorInfo, ErrorKind};
-use crate::timeline::{Entry, EntryKind, Item};
 
 /// The `maintenance_reason` of a fenced node. Like the next two texts, it is a fixed value that all
 /// versions write, and is only compared as a whole.
@@ -37,20 +35,6 @@ pub(crate) fn is_foreign_disk(unfit: Option<&str>) -> bool {
     unfit == Some(FOREIGN_DISK)
 }
 
-/// If an error says that the outcome of a request is unknown, returns the cause.
-pub(crate) fn unknown_outcome(text: &str) -> Option<&str> {
-    Some(
-        text.strip_prefix("it is not known whether")?
-            .split_once(": ")?
-            .1,
-    )
-}
-
-/// Whether a refusal says that the node is locked.
-pub(crate) fn is_locked(status: u16, text: &str) -> bool {
-    status == 409 && text.contains("is locked by")
-}
-
 /// Returns the status in a BMC's error, such as `HTTP 500 Internal error`.
 pub(crate) fn http_status(error: &str) -> Option<u16> {
     error.strip_prefix("HTTP ")?.get(..3)?.parse().ok()
@@ -78,62 +62,14 @@ pub(crate) fn error_info(error: &str) -> ErrorInfo {
     info.with_clean_up_at(parts.map(|(first, _)| first.trim_end().len()))
 }
 
-/// Parses an observation of the form `subject: details`.
-#[must_use]
-pub fn entry(message: &str) -> Entry {
-    const WRONG_TOKEN: &str = "Check whether the machine runs the ramdisk of an earlier boot, \
-        or one that baton did not give it";
-    // The address before a download can end with a colon.
-    let download = message
-        .rsplit_once(": ")
-        .filter(|_| message.ends_with(" %"));
-    let Some((subject, details)) = download.or_else(|| message.split_once(": ")) else {
-        return Entry::plain(message);
-    };
-    let kind = match subject {
-        "baton refused the deploy agent" if details.ends_with(WRONG_TOKEN) => EntryKind::WrongToken,
-        "baton refused the deploy agent" => EntryKind::AgentRefused,
-        "baton could not serve a boot file" => EntryKind::NotServed,
-        "an unknown machine requested a boot script" => EntryKind::UnknownMachine,
-        "baton refused the deploy agent of an unknown machine" => EntryKind::UnknownAgent,
-        _ => fetched_item(subject).map_or(EntryKind::Other, |item| EntryKind::Fetched {
-            item,
-            is_complete: details == "100 %",
-        }),
-    };
-    Entry::new(kind, subject, details)
-}
-
-fn fetched_item(subject: &str) -> Option<Item> {
-    match subject.split_once(" fetched the ")?.1 {
-        "iPXE script" => Some(Item::Script),
-        "boot ISO" => Some(Item::Medium),
-        "kernel" => Some(Item::Kernel),
-        "ramdisk" => Some(Item::Ramdisk),
-        _ => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    #[test]
-    fn downloads_are_recognised_by_their_text() {
-        for item in [Item::Script, Item::Medium, Item::Kernel, Item::Ramdisk] {
-            for (peer, percent) in [("192.0.2.7", 100), ("2001:db8::", 10)] {
-                let typed = Entry::fetched(peer.parse().unwrap(), item, percent);
-                assert_eq!(entry(typed.text()), typed);
-            }
-        }
-    }
-
     proptest! {
         #[test]
         fn any_text_survives_parsing(text in "(HTTP |During sync_power_state|: | Error: |.){0,9}") {
-            let parsed = entry(&text);
-            prop_assert_eq!(parsed.text(), &text);
             prop_assert!(text.ends_with(error_info(&text).cause(&text)));
             prop_assert!(http_status(&text).is_none_or(|status| status < 1000));
         }

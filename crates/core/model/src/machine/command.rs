@@ -37,7 +37,7 @@ pub enum BmcCommand {
         warm: bool,
     },
     /// Eject virtual media from the drives of this kind (`cd`, `dvd`, `usb`, `floppy`), or from all
-    /// drives if `None`. From feature level 4, this can be a comma-separated list of kinds.
+    /// drives if `None`. This can be a comma-separated list of kinds.
     EjectMedia(Option<Box<str>>),
     /// Create an event subscription with these fields of a Redfish `EventDestination`.
     Subscribe(Json),

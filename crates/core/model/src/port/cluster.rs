@@ -236,7 +236,7 @@ pub struct MemberHealth {
     pub request_error: Option<Box<str>>,
     /// `None` in the first moments after its start.
     pub host: Option<HostFacts>,
-    /// `None` for other members below feature level 5.
+    /// `None` until the member has measured it.
     #[serde(skip)]
     pub storage: Option<StorageHealth>,
 }
@@ -262,7 +262,7 @@ pub struct MemberReport {
     /// message from the member was ever received. The leader knows the levels of all members.
     #[serde(skip)]
     pub feature_level: Option<u32>,
-    /// `None` if it does not respond, and for other members below feature level 4.
+    /// `None` if it does not respond.
     pub health: Option<MemberHealth>,
     /// Why it has not responded to the reporting conductor for some seconds.
     pub connection_error: Option<Box<str>>,

@@ -50,7 +50,7 @@ pub enum NodeRequest {
     Ask(Call),
     /// A heartbeat of the deploy agent.
     Heartbeat(Heartbeat),
-    /// The text of [`Self::Observed`], as it is sent below feature level 4.
+    /// Keeps the place of a variant that no supported version sends.
     Seen(Box<str>),
     /// Connect a running instance to the networks of its VIFs.
     #[serde(serialize_with = "Since::<2>::variant")]

@@ -119,8 +119,7 @@ pub struct CheckedImage {
     pub doubtful: Unbootable,
 }
 
-/// A request of another conductor about the files of deployments. It is sent only with
-/// [`Feature::ImageCopies`](crate::level::Feature::ImageCopies).
+/// A request of another conductor about the files of deployments.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum FileRequest {
     /// Asks for the name of the file with this key in the image store. [`FileResponse::Pending`]

@@ -185,7 +185,6 @@ impl NodeHarness {
 
 fn context(now: Mono, settings: &NodeSettings) -> Context<'_> {
     Context {
-        level: baton_model::level::LEVEL,
         now,
         wall: WallMs(0),
         lease_until: Mono(u64::MAX),
