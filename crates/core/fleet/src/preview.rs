@@ -79,7 +79,6 @@ impl Action {
     #[must_use]
     pub fn effects(
         self,
-        state: &ClusterState,
         nodes: &[Arc<NodeRecord>],
         provided: Provided,
         keeps_data: bool,
@@ -87,9 +86,7 @@ impl Action {
         let drops = self == Self::Remove && nodes.iter().any(|node| !node.protections().is_empty());
         let overwrites = self == Self::Erase;
         let effect = |node: &NodeRecord| match self {
-            Self::Release | Self::Erase => {
-                Some(Release { overwrites }.effect(state, node, provided))
-            }
+            Self::Release | Self::Erase => Some(Release { overwrites }.effect(node, provided)),
             Self::Deploy => Some(deploy::effect(node, provided, keeps_data)),
             _ => drops.then(|| {
                 dropped_protections(node)

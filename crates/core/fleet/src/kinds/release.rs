@@ -9,7 +9,6 @@ use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::verdict::{Action, Initiator, decide};
-use baton_model::state::ClusterState;
 use serde_json::json;
 
 pub(crate) struct Release {
@@ -32,16 +31,11 @@ pub(crate) enum Stage {
 
 impl Release {
     /// Describes what the release does to the disks of a node, for a preview.
-    pub(crate) fn effect(
-        &self,
-        state: &ClusterState,
-        node: &NodeRecord,
-        provided: Provided,
-    ) -> String {
+    pub(crate) fn effect(&self, node: &NodeRecord, provided: Provided) -> String {
         if node.protected || node.maintenance {
             "it is protected or in maintenance, and is left alone".to_owned()
         } else if self.overwrites || node.is_protected_by(ProtectionKind::Erasure) {
-            Effect::of_erasure(state, node).to_string()
+            Effect::of_erasure(node).to_string()
         } else if node.retired && !node.has_instance() {
             RETIRED.to_owned()
         } else if node.provision_state == State::Available {

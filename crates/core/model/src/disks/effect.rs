@@ -5,10 +5,8 @@ use super::record::{Fate, TEXT_CHARS_MAX};
 use super::steps::CleaningSteps;
 use crate::hardware::Provided;
 use crate::hardware::root_device::choice::Hints;
-use crate::level::Feature;
 use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
-use crate::state::ClusterState;
 use crate::text::one_line;
 use serde_json::Value;
 use std::fmt;
@@ -39,8 +37,8 @@ impl Effect {
 
     /// Returns the effect of `baton release --erase`.
     #[must_use]
-    pub fn of_erasure(state: &ClusterState, node: &NodeRecord) -> Self {
-        let deletes_raid = state.has(Feature::ErasureRecords) && !node.skips_disks();
+    pub fn of_erasure(node: &NodeRecord) -> Self {
+        let deletes_raid = !node.skips_disks();
         Self::new(node, Some(CleaningSteps::all(Fate::Erased, deletes_raid)))
     }
 

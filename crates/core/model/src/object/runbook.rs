@@ -2,7 +2,6 @@
 //! runbook suits.
 
 use super::Object;
-use crate::level::Feature;
 use crate::node::record::NodeRecord;
 use serde_json::Value;
 
@@ -32,16 +31,12 @@ pub fn steps(runbook: &Object) -> Vec<Value> {
     steps
 }
 
-/// Returns the steps to run for a runbook, in a cluster with this feature level. If the runbook is
-/// a baseline, each firmware file gets the `version` that the baseline names for its component, so
-/// that a component which has this version is not written again.
+/// Returns the steps to run for a runbook. If the runbook is a baseline, each firmware file gets
+/// the `version` that the baseline names for its component, so that a component which has this
+/// version is not written again.
 #[must_use]
-pub fn steps_to_run(runbook: &Object, level: u32) -> Vec<Value> {
+pub fn steps_to_run(runbook: &Object) -> Vec<Value> {
     let mut steps = steps(runbook);
-    // Conductors of earlier levels refuse the key `version`.
-    if !Feature::BaselineVersions.is_in(level) {
-        return steps;
-    }
     let body = Value::Object(runbook.fields());
     let versions = &body["extra"]["baseline"];
     for step in &mut steps {

@@ -60,7 +60,6 @@ impl Provision {
             Some(id) => state.objects().get(Kind::Runbook, id).cloned(),
             None => state.objects().by_name(Kind::Runbook, ident).cloned(),
         };
-        let level = state.level();
         drop(state);
         let missing = || AdminError::not_found(format!("Runbook {ident:.255} could not be found."));
         let found = found.ok_or_else(missing)?;
@@ -74,7 +73,7 @@ impl Provision {
                  one of its traits as a trait."
             )
         });
-        let steps = runbook::steps_to_run(&found, level);
+        let steps = runbook::steps_to_run(&found);
         Ok(Self::new(verb, steps.into(), error))
     }
 

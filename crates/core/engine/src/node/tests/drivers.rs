@@ -119,7 +119,7 @@ fn a_rescue_prefers_its_own_files() {
 }
 
 #[test]
-fn http_boot_needs_uefi_and_upgraded_conductors() {
+fn http_boot_needs_uefi() {
     let machine = |mode: &str| {
         World::deployable(|node| {
             node.interfaces.boot = "redfish-https".into();

@@ -165,7 +165,7 @@ fn expand(
                 node.id
             )));
         }
-        let steps = runbook::steps_to_run(found.record(), cluster.state().level());
+        let steps = runbook::steps_to_run(found.record());
         let is_of_operators = body.get("owner").is_none_or(Value::is_null)
             || body.get("public") == Some(&Value::Bool(true));
         chooser = if is_of_operators {
