@@ -9,7 +9,9 @@
 //! the older version is refused and changes nothing.
 //!
 //! **New behaviour** is a row in the table of [`Feature`]. Code asks for it by name, with
-//! [`ClusterState::has`](crate::state::ClusterState::has).
+//! [`ClusterState::has`](crate::state::ClusterState::has). After the release of its level, only
+//! `apply` and the storage of records ask, because they still see old log entries and records. A
+//! row that they do not need is deleted then.
 //!
 //! **A new field** is one line in its struct, and **a new variant** one at the end of its enum,
 //! with the level `N` that adds it:
@@ -94,28 +96,18 @@ macro_rules! features {
 features! {
     // Since baton 0.2.0.
     2 => {
-        /// The BIOS attribute registry is read and stored.
-        BiosRegistry,
-        /// Steps that run as jobs of the BMC, such as RAID and firmware updates.
-        BmcJobs,
         /// Breaking a lock marks the node's networks and volumes for clean-up.
         BrokenLockCleanUp,
         /// Serial and graphical consoles, and the start of each tenancy.
         Consoles,
         /// A node's VIFs and volumes are removed with its instance.
         DetachOnTearDown,
-        /// Alarms from the BMC's event log, and the step that clears it.
-        EventLog,
         /// Firmware components keep their former versions.
         FirmwareHistory,
         /// A node without a resource class can get one in every provision state.
         FirstResourceClass,
         /// `apply` refuses work that conflicts with the firmware update of a parent or child.
         FlashGuard,
-        /// The boot interface `redfish-https`.
-        HttpBoot,
-        /// The data of the agent's collectors is stored.
-        InspectionReports,
         /// In maintenance, the instance of a waiting node can be removed despite the lock.
         InstanceRemovalWhileWaiting,
         /// The node history has rows for corrections, holds and health.
@@ -124,100 +116,34 @@ features! {
         PowerStateBeforeEvent,
         /// A node records when each of its problems began.
         ProblemOnsets,
-        /// Inspection rules can call APIs and change ports.
-        RuleCallsAndPorts,
-        /// Requests for sensor readings.
-        Sensors,
     }
     // Since baton 0.3.0.
     3 => {
-        /// The agent fetches images with a key other than that of the boot files.
-        AgentFilesKey,
-        /// With projects, the API port no longer accepts agents from everywhere.
-        AgentsOffApiPort,
-        /// A firmware step can name the `version` of a file.
-        BaselineVersions,
-        /// Redfish event streams and subscriptions.
-        BmcEvents,
-        /// The deploy interface `bootc`.
-        Bootc,
-        /// The brake and holds for corrections of the power state.
-        Corrections,
-        /// The deploy interface `custom-agent`.
-        CustomAgent,
-        /// A conductor can ask others to probe a BMC.
-        Detours,
-        /// Dry runs of steps.
-        DryRuns,
         /// Work in a waiting state, such as `clean wait`, does not block edits.
         EditsWhileWaiting,
-        /// Enrollment from a file.
-        Enrollment,
         /// What a former project has added to a node is deleted.
         FormerProjectCleanUp,
-        /// Conductors report problems that are not in the records, such as a slow boot.
-        LiveProblems,
         /// Refused BMC logins and password changes are stored.
         Logins,
-        /// Power-ons wait for their turn in the rack.
-        PacedPower,
-        /// Operators can name racks.
-        Racks,
         /// A user's power-off is recorded even if the machine was off.
         RepeatedPowerOff,
         /// A second, different inspection report is recorded as a conflict.
         ReportConflicts,
-        /// Rollouts of runbooks.
-        Rollouts,
-        /// Inspection rules can set interfaces and the shard.
-        RuleInterfaces,
-        /// Inspection rules can have Python patterns that need a translation.
-        RulePythonPatterns,
-        /// Conductors serve ISO images, and boot live instances over iPXE.
-        ServedLiveImages,
-        /// Suspended work and its pending clean-up are stored.
-        UnfinishedWork,
     }
     // Since baton 0.4.0.
     4 => {
-        /// The command that sets the clock of a BMC.
-        BmcClock,
         /// The brake releases itself.
         BrakeRelease,
-        /// One command ejects several kinds of virtual media.
-        EjectSeveralMedia,
         /// An emergency power-off is marked as such, and can be committed afterwards.
         EmergencyOff,
         /// The older rows of a node history are stored in pages.
         HistoryPages,
-        /// Conductors copy images from each other, and check each other's boot files.
-        ImageCopies,
-        /// Sensor reports include leak detectors.
-        LeakDetectors,
-        /// Members respond to health requests.
-        MemberHealth,
         /// Refusals, errors and boot reports have a kind.
         MessageKinds,
         /// `apply` checks the precondition of fleet operations, and a rollout can be a deployment.
         Preconditions,
         /// `baton qualify`, with its saved settings, its command and its step.
         Qualification,
-        /// The leader checks the quorum before it changes the voters.
-        QuorumCheck,
-        /// Conductors report the power consumption of each rack.
-        RackPower,
-        /// A node records that its BMC demands a new password, and can get one in `enroll`.
-        RequiredPasswordChange,
-        /// The API recognises Nova's stale stop of a held node.
-        StaleStopCheck,
-        /// The record has the port and the first start of a system that `baton deploy` installs.
-        SystemReports,
-        /// A node's conductor reads the UUID of its machine on request.
-        SystemUuids,
-        /// Power commands wait for an update that the BMC runs.
-        UpdateWait,
-        /// The records have users, and the node history has a row for each change by a user.
-        Users,
         /// Stored records refer to their large fields in the value file.
         ValueFile,
     }
@@ -226,30 +152,12 @@ features! {
         /// A node stores its protections as a set, and the UUID of its machine. Programs and fleet
         /// operations are callers of their own.
         Protections,
-        /// Conductors report their disks to each other, and supply values that are damaged.
-        StorageHealth,
-        /// An import stores the inventory and the internal state of a node.
-        Imports,
-        /// Operations can be cancelled from any conductor, tokens expire, and the records say which
-        /// hosts and users of files have lost their access. Conductors report their URLs and logs.
-        Revocations,
-        /// A node stores the paths of its Redfish BMC.
-        Layouts,
-        /// The log records a reboot without a majority, after which no older request starts a
-        /// machine.
-        PossibleStops,
     }
     // Since baton 0.6.0.
     6 => {
-        /// The leader extends the sessions while its quorum is slow, members report their round
-        /// trips and share pending power-offs, and a node's conductor can respond that an outcome
-        /// is unknown.
-        SlowClusters,
         /// Leaks are looked for before each start and in periodic reads, and a node remembers that
         /// an operator has overruled its detector.
         LeakChecks,
-        /// A fence says whether it is the first half of a reboot.
-        RebootFences,
         /// A node remembers a repair or a new BMC address until the UUID of its machine is read.
         Repairs,
         /// A node says whether its disks are untouched since its undeployment.
@@ -257,33 +165,13 @@ features! {
     }
     // Since baton 0.7.0.
     7 => {
-        /// A node stores where its BMC has leak detectors.
-        KnownDetectors,
-        /// A hold says whether its hardware fault also keeps a tenant from starting the machine.
-        TenantStarts,
         /// A node stores its last starts by power sync, and is held if it keeps going off.
         RepeatedStops,
-        /// A fence is a caller of its own.
-        FenceCaller,
-        /// A rollout stores the size of its image, and conductors report their hosts' addresses.
-        DeployPlans,
-        /// Conductors take copies of unconverted images, and machines that another one redirects.
-        SharedWaves,
-        /// A VIF gets its addresses when it is attached to a node without an instance.
-        ReservedVifs,
-        /// A live instance can be an image of Glance that names its files.
-        LiveGlanceImages,
         /// The cluster remembers who has deleted a node.
         Removals,
-        /// Conductors report the options of their files that are not in effect.
-        UnappliedOptions,
     }
     // Since baton 0.8.0.
     8 => {
-        /// A rollout stores whether its image is an ISO file.
-        IsoImages,
-        /// A node stores whether its critical health comes from a part that it can run without.
-        FailedParts,
         /// A former project's kernel parameters, virtual medium and addresses are removed.
         FormerProjectValues,
         /// A change of the provision state ends the count of a machine's stops.
@@ -300,15 +188,6 @@ features! {
         /// A node stores which disk has its system, and which image that is. A deployment can keep
         /// the data disks, and compares a checksum that the operator has given.
         Reinstallations,
-        /// A user can belong to a project.
-        ProjectUsers,
-        /// Conductors report their crashes.
-        CrashReports,
-        /// Conductors reserve room for each other's conversions, and compare the sources of their
-        /// downloads and the ramdisks that they serve.
-        ImageReservations,
-        /// A boot medium has the static addresses of the ramdisk's ports in Neutron.
-        MediumAddresses,
     }
     // Since baton 0.9.0.
     9 => {

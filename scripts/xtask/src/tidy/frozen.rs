@@ -8,12 +8,13 @@ use super::tree::Tree;
 /// Each released level after the first, with the numbers of its `Since` marks and its features.
 /// A feature that `apply` does not check leaves this count when `FLOOR` reaches its level.
 const RELEASED: &[(u32, [usize; 2])] = &[
-    (2, [43, 17]),
-    (3, [44, 23]),
-    (4, [49, 20]),
-    (5, [27, 6]),
-    (6, [14, 5]),
-    (7, [17, 10]),
+    (2, [43, 10]),
+    (3, [44, 5]),
+    (4, [49, 7]),
+    (5, [27, 1]),
+    (6, [14, 3]),
+    (7, [17, 2]),
+    (8, [23, 6]),
 ];
 
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {

@@ -15,7 +15,12 @@ const EXEMPT: &[&str] = &[TABLE, "cluster/src/raft/records.rs"];
 const REPLAY: &[&str] = &[
     "cluster/src/raft/",
     "crates/core/model/src/apply",
+    "crates/core/model/src/command.rs",
     "crates/core/model/src/compat/",
+    "crates/core/model/src/inspection/report.rs",
+    "crates/core/model/src/node/queue_rules.rs",
+    "crates/core/model/src/node/record.rs",
+    "crates/core/model/src/object/volume.rs",
 ];
 
 /// Returns the rows of the table of features that belong to `level`.
@@ -55,7 +60,7 @@ fn bare_level() -> Regex {
         &format!("{level}{compared}{fixed}"),
         &format!(r"\b{fixed}{compared}[\w.()]*{level}\b"),
         r"const \w*LEVEL: u32 = \d",
-        r"require_level\(\d",
+        r"RequireLevel\(\d",
     ];
     Regex::new(&patterns.join("|")).expect("the pattern is valid")
 }
@@ -109,7 +114,7 @@ mod tests {
             ("members.feature_level < Some(3)", 1),
             ("level >= Feature::Racks.level()", 1),
             ("const JOB_LEVEL: u32 = 2;", 1),
-            ("NodeChange::require_level(4)", 1),
+            ("NodeChange::RequireLevel(4)", 1),
             ("state.has(Feature::Racks) // level >= 3", 0),
             ("if needed > level {", 0),
             ("raid_level == 5", 0),

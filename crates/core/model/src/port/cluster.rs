@@ -117,8 +117,7 @@ pub enum Impairment {
     /// Small messages pass between it and a majority, but large ones do not.
     #[error("large packets from or to it are lost")]
     LosesLargePackets,
-    /// Its round trips leave too little of a lease, and those of the others do not. Members report
-    /// their round trips only from feature level 6, so no older version gets this value.
+    /// Its round trips leave too little of a lease, and those of the others do not.
     #[error("its round trips to the other conductors take too long")]
     Slow,
 }
@@ -236,7 +235,7 @@ pub struct MemberHealth {
     pub request_error: Option<Box<str>>,
     /// `None` in the first moments after its start.
     pub host: Option<HostFacts>,
-    /// `None` until the member has measured it.
+    /// The state of its disk and records.
     #[serde(skip)]
     pub storage: Option<StorageHealth>,
 }
