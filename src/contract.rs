@@ -1,5 +1,5 @@
-//! Tests that the accepted command lines and the exit codes stay stable, because scripts rely on
-//! them.
+//! Tests that the command lines and the exit codes of the last release keep working, because
+//! scripts rely on them.
 
 #[path = "../tests/contract/kept.rs"]
 mod kept;

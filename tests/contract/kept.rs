@@ -1,12 +1,14 @@
-//! What programs rely on stands in the files beside this one, a line for each thing. A test of each kind reads them from the code and
-//! calls [`keep`]: what has worked in one version works in every later one. CONTRIBUTING.md says what to do when such a test fails.
+//! What programs rely on stands in the files beside this one, a line for each thing. A test of each
+//! kind reads them from the code and calls [`keep`]: what works in the last release keeps working.
+//! A line may go if users gain by the break, with a step in "Before you upgrade" in the changelog.
+//! CONTRIBUTING.md says what to do when such a test fails.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 /// Fails if a line of `file` does not work any more, or if something new has no line yet.
 ///
-/// `today` is all that there is, and `works` tells whether a line of an earlier version still holds.
+/// `today` is all that there is, and `works` tells whether a line of the last release still holds.
 pub(crate) fn keep(file: &str, today: &BTreeSet<String>, works: impl Fn(&str) -> bool) {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     let path = here
@@ -20,8 +22,9 @@ pub(crate) fn keep(file: &str, today: &BTreeSet<String>, works: impl Fn(&str) ->
     let broken: Vec<&str> = kept.iter().copied().filter(|line| !works(line)).collect();
     assert!(
         broken.is_empty(),
-        "programs rely on this, and it does not work any more:\n\n{}\n\nKeep it working beside what is new. CONTRIBUTING.md says how: \
-         \"Backward compatibility\".",
+        "programs rely on this, and it does not work any more:\n\n{}\n\nKeep it working beside what is new. If users gain \
+         by the break, delete the line from tests/contract/{file}, and add a step to \"Before you upgrade\" in the changelog. See \
+         \"Backward compatibility\" in CONTRIBUTING.md.",
         broken.join("\n")
     );
     let kept: BTreeSet<&str> = kept.into_iter().collect();
@@ -36,7 +39,7 @@ pub(crate) fn keep(file: &str, today: &BTreeSet<String>, works: impl Fn(&str) ->
     let wants_update = std::env::vars_os().any(|(name, _)| name == "UPDATE_CONTRACT");
     assert!(
         wants_update,
-        "this is new:\n\n{}\n\nEvery later version has to keep it. Are the names right? Then add them to tests/contract/{file}: \
+        "this is new:\n\n{}\n\nPrograms will rely on it. Are the names right? Then add them to tests/contract/{file}: \
          UPDATE_CONTRACT=1 cargo nextest run -p {} contract",
         new.join("\n"),
         env!("CARGO_PKG_NAME")

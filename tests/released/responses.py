@@ -4,7 +4,6 @@
 import json
 import sys
 import time
-import urllib.error
 import urllib.request
 
 NODE = "nodes/sim-00001"
@@ -13,17 +12,12 @@ PATHS += ["corrections", "racks", "rollouts", "rollouts/1", "bulk/off?select=*"]
 
 
 def send(path: str, method: str = "GET", body: object = None) -> object:
-    """Returns the response, or None if this version lacks the route."""
+    """Returns the body of the response."""
     headers = {"Content-Type": "application/json", "X-OpenStack-Ironic-API-Version": "latest"}
     data = None if body is None else json.dumps(body).encode()
     request = urllib.request.Request(sys.argv[1] + path, data, headers, method=method)
-    try:
-        with urllib.request.urlopen(request, timeout=20) as response:
-            return json.loads(response.read() or "null")
-    except urllib.error.HTTPError as error:
-        if error.code != 404:
-            raise
-        return None
+    with urllib.request.urlopen(request, timeout=20) as response:
+        return json.loads(response.read() or "null")
 
 
 # A baseline, a rollout, a problem, sensor readings and a lock, so that their lists have entries.
@@ -37,5 +31,4 @@ send(f"/admin/v1/{NODE}/sensors")
 time.sleep(3)
 send(f"/v1/{NODE}/states/power", "PUT", {"target": "rebooting"})
 for path in PATHS:
-    if (found := send(f"/admin/v1/{path}")) is not None:
-        print(json.dumps([path, found]))
+    print(json.dumps([path, send(f"/admin/v1/{path}")]))

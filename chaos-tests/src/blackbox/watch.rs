@@ -90,7 +90,7 @@ pub(super) async fn sample(world: &World, number: usize) -> Option<Sample> {
             .find(|one| one["leader"] == true)
             .and_then(host),
         owned,
-        unowned: view["unowned_nodes"].as_u64().unwrap_or(0),
+        unowned: view["nodes_without_conductor"].as_u64().unwrap_or(0),
         stale_ms: stale.and_then(|stale| stale["age_ms"]["max"].as_u64()),
     })
 }

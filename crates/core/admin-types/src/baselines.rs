@@ -14,16 +14,14 @@ pub struct BaselineQuery {
 pub struct Baselines {
     pub total: usize,
     pub baselines: Vec<Baseline>,
-    /// For the request of a rollout. Null below feature level 4.
-    pub as_of: Option<u64>,
+    /// For the request of a rollout.
+    pub as_of: u64,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Baseline {
     pub runbook: Box<str>,
-    /// Since 0.3.0.
-    #[schemars(with = "u64")]
-    pub revision: Option<u64>,
+    pub revision: u64,
     pub problem: Option<String>,
     pub steps: Vec<String>,
     /// Settings that are passwords.

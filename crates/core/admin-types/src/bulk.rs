@@ -17,19 +17,22 @@ pub struct BulkPreview {
     /// Nodes that are left out, because they are in maintenance or leak.
     pub skipped: usize,
     pub digest: String,
-    /// For the request. Null below feature level 4.
+    /// For the request.
+    // An emergency stop must also work at a conductor of 0.8.0 whose cluster is below feature level
+    // 4. That conductor sends null.
+    #[schemars(with = "u64")]
     pub as_of: Option<u64>,
     pub warning: Option<String>,
-    /// For `deploy`. Since 0.4.0.
+    /// For `deploy`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "DeployPreview")]
     pub deploy: Option<DeployPreview>,
-    /// What the action does to the disks, with the nodes for which it holds. Since 0.4.0 for
-    /// `release`, and 0.8.0 for `erase` and `deploy`.
+    /// What the action does to the disks, with the nodes for which it holds. Only for `release`,
+    /// `erase` and `deploy`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub effects: Vec<FailureCause>,
-    /// The nodes for which the action would fail at once, by cause. Since 0.5.0.
-    pub refusals: Option<Vec<FailureCause>>,
+    /// The nodes for which the action would fail at once, by cause.
+    pub refusals: Vec<FailureCause>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -42,7 +45,7 @@ pub struct DeployPreview {
     pub raid: Vec<Box<str>>,
 }
 
-/// The text of `user_data`, to be checked before a deployment. Since 0.7.0.
+/// The text of `user_data`, to be checked before a deployment.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct UserData {
@@ -60,7 +63,7 @@ pub struct UserDataWarnings {
 pub struct DeployPlan {
     pub node: Box<str>,
     pub disk: String,
-    /// The disk if `raid` replaces the volumes. Since 0.7.0.
+    /// The disk if `raid` replaces the volumes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk_with_raid: Option<String>,
     pub port: String,
@@ -74,30 +77,29 @@ pub struct BulkRequest {
     /// From a preview. The action is refused if the selector now matches other nodes.
     pub digest: Option<String>,
     /// From a preview. A machine is left alone if it has got a power-off, an instance, a
-    /// maintenance or a protection since. Default: the time of this request. Since 0.4.0.
+    /// maintenance or a protection since. Default: the time of this request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub as_of: Option<u64>,
     /// For `set-maintenance` and `retire`.
     pub reason: Option<String>,
-    /// For `emergency-off`: if no majority responds, use the local records. Since 0.4.0.
+    /// For `emergency-off`: if no majority responds, use the local records.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub without_majority: bool,
     pub deploy: Option<DeployRequest>,
-    /// For `rescue`. Since 0.4.0.
+    /// For `rescue`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rescue_password: Option<String>,
-    /// Since 0.4.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub edit: Option<EditRequest>,
-    /// For `lift`: `lockout`, `emergency-stop`, `leak`, `erasure` or `identity`. Since 0.5.0.
+    /// For `lift`: `lockout`, `emergency-stop`, `leak`, `erasure` or `identity`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub protection: Option<String>,
-    /// For power actions: treat named machines like those of a pattern or a filter. Since 0.5.0.
-    /// Since 0.7.0, a name that no node has is skipped too.
+    /// For power actions: treat named machines like those of a pattern or a filter. A name that no
+    /// node has is skipped too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skip_protected: bool,
     /// Only check the first request for each machine, with the caller's permissions. Not for
-    /// `deploy` and the emergency actions. Since 0.5.0.
+    /// `deploy` and the emergency actions.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
     #[serde(default = "default_at_once")]
@@ -113,26 +115,26 @@ pub struct PreviewQuery {
     pub select: String,
     /// Maximum number of nodes to list.
     pub limit: Option<usize>,
-    /// Only warn of a name that no node has, as `skip_protected` does. Since 0.7.0.
+    /// Only warn of a name that no node has, as `skip_protected` does.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skip_unknown: bool,
-    /// For `deploy`: show what `keep_data` does. Since 0.8.0.
+    /// For `deploy`: show what `keep_data` does.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_data: bool,
 }
 
-/// Options that older versions ignore. They refuse an unknown field of the body.
+/// The options of a bulk action that are in its query.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct BulkQuery {
     /// For `fence`: `unfence` follows at once. Child nodes are not switched, and a failure ends the
-    /// fence. Since 0.6.0.
+    /// fence.
     #[serde(default)]
     pub reboot: bool,
     /// For `deploy`: `at_once` holds only for models of which no machine has succeeded yet. Ignored
-    /// with `overwrite` and `canary`. Since 0.7.0.
+    /// with `overwrite` and `canary`.
     #[serde(default)]
     pub widen: bool,
-    /// For `deploy`: the response also has lines about the work on the image. Since 0.7.0.
+    /// For `deploy`: the response also has lines about the work on the image.
     #[serde(default)]
     pub progress: bool,
 }
@@ -195,23 +197,23 @@ pub struct DeployRequest {
     pub overwrite: bool,
     #[serde(default)]
     pub dry_run: bool,
-    /// Store the deployment as a rollout. Since 0.4.0.
+    /// Store the deployment as a rollout.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub detach: bool,
     /// With `detach`: begin with one machine of each model.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub canary: bool,
-    /// For cloud-init, or a configuration for Ignition. Since 0.4.0.
+    /// For cloud-init, or a configuration for Ignition.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user_data: Option<String>,
-    /// A machine fails unless its system reports its start this soon after `active`. Since 0.4.0.
+    /// A machine fails unless its system reports its start this soon after `active`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait_minutes: Option<u16>,
-    /// Replace the RAID volumes with those of `target_raid_config`, if they differ. Since 0.4.0.
+    /// Replace the RAID volumes with those of `target_raid_config`, if they differ.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub raid: bool,
     /// Replace instances, as `overwrite` does, but run no cleaning, and write only the disk that
-    /// has the former system. Since 0.8.0.
+    /// has the former system.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_data: bool,
 }
@@ -344,13 +346,13 @@ pub struct BulkSummary {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "u32")]
     pub rollout: Option<u32>,
-    /// Why the operation was cancelled, if it was. Since 0.5.0.
+    /// Why the operation was cancelled, if it was.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cancelled: Option<Box<str>>,
-    /// Only for a deployment. Since 0.7.0.
+    /// Only for a deployment.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stages: Vec<StageTime>,
-    /// Only for `release` and `erase`, and for up to 10,000 disks. Since 0.8.0.
+    /// Only for `release` and `erase`, and for up to 10,000 disks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub erasures: Vec<Erasure>,
 }
@@ -400,7 +402,7 @@ pub struct Operations {
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct ClientOperation {
     pub conductor: Box<str>,
-    /// Such as `op-5f3a09c1`. Null below feature level 5.
+    /// Such as `op-5f3a09c1`. Null if the operation has begun below feature level 5.
     pub id: Option<String>,
     /// A bulk action, `enroll`, `passwords` or `qualify`.
     pub kind: Box<str>,

@@ -16,14 +16,9 @@ pub struct Cluster {
     pub members: Vec<RaftMember>,
     pub disk_bytes: Option<u64>,
     pub intruder: Option<Intruder>,
-    /// Since 0.4.0.
-    #[schemars(with = "u64")]
-    pub sessions_lost: Option<u64>,
-    /// Since 0.4.0.
-    #[schemars(with = "u64")]
-    pub heartbeat_ms: Option<u64>,
-    /// The large fields that are damaged on this conductor. Since 0.5.0.
-    #[serde(default)]
+    pub sessions_lost: u64,
+    pub heartbeat_ms: u64,
+    /// The large fields that are damaged on this conductor.
     pub damaged_fields: u64,
 }
 
@@ -62,13 +57,11 @@ pub struct Members {
     pub me: u64,
     pub leader: Option<u64>,
     pub term: u64,
-    /// Since 0.3.0.
-    #[schemars(with = "u32")]
-    pub feature_level: Option<u32>,
+    pub feature_level: u32,
     pub members: Vec<Member>,
-    /// Since 0.2.0.
-    #[schemars(with = "u64")]
-    pub nodes_without_conductor: Option<u64>,
+    pub nodes_without_conductor: u64,
+    /// Use `nodes_without_conductor`. Sent only because the command line of 0.8.0 requires it.
+    #[serde(skip_deserializing)]
     #[schemars(extend("deprecated" = true))]
     pub unowned_nodes: u64,
 }
@@ -86,7 +79,6 @@ pub struct Member {
     pub incarnation: Option<u64>,
     pub conductor_group: Option<Box<str>>,
     pub rack: Option<Box<str>>,
-    #[serde(deserialize_with = "null_as_empty")]
     pub drivers: Vec<Box<str>>,
     pub version: Option<Box<str>>,
     pub feature_level: Option<u32>,
@@ -96,11 +88,6 @@ pub struct Member {
     pub heard_ms: Option<u64>,
     pub health: Option<MemberHealth>,
     pub nodes: u64,
-}
-
-/// Releases up to 0.3.0 send null for a member without a record.
-fn null_as_empty<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Vec<Box<str>>, D::Error> {
-    Option::deserialize(from).map(Option::unwrap_or_default)
 }
 
 /// It is `unknown` while the cluster has no leader.
@@ -222,8 +209,7 @@ pub struct LeaveQuery {
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Leaving {
     pub leaving: u64,
-    /// Since 0.4.0.
-    #[serde(default)]
+    /// False unless the query has `wait`.
     pub left: bool,
 }
 

@@ -20,19 +20,19 @@ pub struct EnrollRequest {
     pub trust_changed: Vec<String>,
     #[serde(default)]
     pub retry_logins: bool,
-    /// Read the hardware of enrolled machines again. Since 0.8.0.
+    /// Read the hardware of enrolled machines again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub check_hardware: bool,
     /// Stop after the first login of each node, which shows whether its BMC demands a new password.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub logins_only: bool,
-    /// Take only the rows that have this `place` and `node` in a preview. Since 0.5.0.
+    /// Take only the rows that have this `place` and `node` in a preview.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rows: Option<Vec<[String; 2]>>,
     /// Send the preview as lines of JSON.
     #[serde(default)]
     pub lines: bool,
-    /// From the preview, as for a bulk action. Since 0.4.0.
+    /// From the preview, as for a bulk action.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub as_of: Option<u64>,
 }
@@ -41,8 +41,8 @@ pub struct EnrollRequest {
 pub struct EnrollPreview {
     pub format: String,
     pub warnings: Vec<String>,
-    /// For the request. Null below feature level 4.
-    pub as_of: Option<u64>,
+    /// For the request.
+    pub as_of: u64,
     pub machines: Vec<EnrollMachine>,
 }
 
@@ -61,8 +61,8 @@ pub struct EnrollHead {
     pub format: String,
     pub warnings: Vec<String>,
     pub total: usize,
-    /// For the request. Null below feature level 4.
-    pub as_of: Option<u64>,
+    /// For the request.
+    pub as_of: u64,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -77,10 +77,10 @@ pub struct EnrollMachine {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
     pub certificate: Option<Certificate>,
-    /// The fields of an existing node that would change. Since 0.5.0.
+    /// The fields of an existing node that would change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<String>,
-    /// The old and the new values, as lines for people. Secrets are masked. Since 0.6.0.
+    /// The old and the new values, as lines for people. Secrets are masked.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differences: Vec<String>,
 }

@@ -19,48 +19,39 @@ pub struct SelectQuery {
 pub struct Fleet {
     /// Number of all nodes, selected or not.
     pub total: usize,
-    /// Number of selected nodes, listed or not. Since 0.3.0.
-    #[schemars(with = "usize")]
-    pub matching: Option<usize>,
+    /// Number of selected nodes, listed or not.
+    pub matching: usize,
     pub states: Vec<Box<str>>,
-    /// Since 0.2.0.
-    #[serde(default)]
     pub conductors: Vec<Box<str>>,
     pub groups: Vec<Box<str>>,
-    /// Since 0.3.0.
-    #[serde(default)]
     pub racks: Vec<Box<str>>,
     /// The UUID for a node without a name.
     pub name: Vec<Box<str>>,
     pub state: Vec<u32>,
-    /// Since 0.2.0.
-    #[serde(default)]
     pub conductor: Vec<u32>,
     pub group: Vec<u32>,
-    /// Since 0.3.0.
-    #[serde(default)]
     pub rack: Vec<u32>,
     /// 0: unknown, 1: off, 2: on.
     pub power: Vec<u8>,
     /// 0: nothing, 1: locked, 2: in maintenance, 3: needs attention.
     pub care: Vec<u8>,
-    /// Indexes of nodes. Since 0.2.0.
-    #[serde(default)]
+    /// Indexes of nodes.
     pub in_maintenance: Vec<usize>,
-    /// Indexes of nodes. Since 0.2.0.
-    #[serde(default)]
+    /// Indexes of nodes.
     pub protected: Vec<usize>,
-    /// The address at which the installed system has reported its start. Since 0.4.0.
-    #[serde(default)]
+    /// The address at which the installed system has reported its start.
     pub address: Vec<Option<String>>,
-    /// Indexes of nodes whose installed system has not reported a start. Since 0.4.0.
-    #[serde(default)]
+    /// Indexes of nodes whose installed system has not reported a start.
     pub silent: Vec<usize>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub warning: Option<String>,
+    /// Use `conductors`. Sent only because the command line of 0.8.0 requires it.
+    #[serde(skip_deserializing)]
     #[schemars(extend("deprecated" = true))]
     pub owners: Vec<Box<str>>,
+    /// Use `conductor`. Sent only because the command line of 0.8.0 requires it.
+    #[serde(skip_deserializing)]
     #[schemars(extend("deprecated" = true))]
     pub owner: Vec<u32>,
 }
@@ -88,8 +79,7 @@ pub struct Details {
     pub image: Option<String>,
     pub problems: Vec<String>,
     pub error: Option<String>,
-    /// This and the following fields are there since 0.4.0.
-    pub uuid: Option<String>,
+    pub uuid: String,
     pub serial: Option<String>,
     /// A URL with the scheme `ipmi`, `https` or `http`. Null if a URL does not suffice, as with
     /// IPMI bridging.
@@ -100,24 +90,18 @@ pub struct Details {
     pub resource_class: Option<Box<str>>,
     /// The port that the operator has named for the installed system.
     pub mac: Option<String>,
-    #[serde(default)]
     pub macs: Vec<String>,
     /// `address`, `gateway`, `nameservers` and `vlan` of `extra.static_address`.
-    #[serde(default)]
     pub static_address: serde_json::Value,
-    #[serde(default)]
     pub retired: bool,
     /// The `problems`, with their causes and remedies.
-    #[serde(default)]
     pub attention: Vec<NodeProblem>,
-    /// The names of its other settings for disks and network. Since 0.6.0.
+    /// The names of its other settings for disks and network.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub further_settings: Vec<String>,
-    /// This and the following fields are there since 0.8.0.
     pub owner: Option<Box<str>>,
     pub lessee: Option<Box<str>>,
     /// Those of the last inspection, or else of the last deployment.
-    #[serde(default)]
     pub disks: Vec<DiskDetails>,
 }
 
@@ -146,20 +130,19 @@ pub struct Summary {
     pub maintenance: u64,
     pub locked: u64,
     pub changing_power: u64,
-    /// Since 0.2.0.
-    #[schemars(with = "u64")]
-    pub without_conductor: Option<u64>,
+    pub without_conductor: u64,
+    /// Use `without_conductor`. Sent only because the command line of 0.8.0 requires it.
+    #[serde(skip_deserializing)]
     #[schemars(extend("deprecated" = true))]
     pub unowned: u64,
     pub outbox: Outbox,
-    /// The name of the site. Since 0.7.0.
+    /// The name of the site.
     pub site: Option<String>,
 }
 
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 pub struct Outbox {
-    /// Whether this conductor sends power events to Nova. Since 0.4.0.
-    #[serde(default)]
+    /// Whether this conductor sends power events to Nova.
     pub sending: bool,
     pub depth: usize,
     pub oldest_age_ms: Option<u64>,
@@ -168,10 +151,10 @@ pub struct Outbox {
 /// One cause that needs an operator, with the nodes or conductors that it affects.
 #[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Problem {
-    /// As in the metric `baton_attention`. Since 0.7.0.
-    pub cause: Option<String>,
-    /// `what` with the count, such as `2 conductors not up`. Since 0.7.0.
-    pub headline: Option<String>,
+    /// As in the metric `baton_attention`.
+    pub cause: String,
+    /// `what` with the count, such as `2 conductors not up`.
+    pub headline: String,
     pub what: String,
     pub count: u64,
     pub since: Option<String>,
@@ -180,11 +163,9 @@ pub struct Problem {
     /// A selector that takes exactly the affected nodes.
     pub select: Option<String>,
     pub help: String,
-    /// Paths below `/admin/v1/corrections`. Since 0.3.0.
-    #[serde(default)]
+    /// Paths below `/admin/v1/corrections`.
     pub decisions: Vec<String>,
-    /// The bulk actions that `help` suggests. Since 0.5.0.
-    #[serde(default)]
+    /// The bulk actions that `help` suggests.
     pub actions: Vec<String>,
 }
 
@@ -201,11 +182,10 @@ pub struct Rack {
     pub off: u64,
     pub queued: u64,
     pub attention: u64,
-    /// The power that the `metered` machines draw; null if there are none. Since 0.4.0.
+    /// The power that the `metered` machines draw; null if there are none.
     pub watts: Option<i64>,
-    /// Number of machines with a periodic reading of their power. Since 0.4.0.
-    #[schemars(with = "u64")]
-    pub metered: Option<u64>,
+    /// Number of machines with a periodic reading of their power.
+    pub metered: u64,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

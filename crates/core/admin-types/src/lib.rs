@@ -1,11 +1,15 @@
 //! The requests and responses of the admin API. The server and the command line share these types,
 //! and the OpenAPI document is derived from them, with their comments.
 //!
-//! The command line also talks to conductors of other versions, so:
-//! - A new field of a response is an `Option`, a list or a flag that can be missing. A number never
-//!   has a default. If this version always sends a value, `#[schemars(with = …)]` says so.
+//! During a rolling upgrade, the command line and the conductors of this version and of the last
+//! release work together, so:
+//! - A response field that the last release lacks is an `Option`, a list or a flag that can be
+//!   missing. A number never has a default. If this version always sends a value,
+//!   `#[schemars(with = …)]` says so.
 //! - A new field of a request is not serialized while it has its default, because conductors refuse
-//!   unknown fields.
+//!   unknown fields. This also keeps the lines of the audit log short.
+//! - A response field that the last release requires is retired in two steps. It is still sent for
+//!   one release, and marked with `skip_deserializing`.
 //! - An enum in a response has a variant `Other` for the values of later versions.
 //!
 //! No request implements `Debug`, because some contain passwords.

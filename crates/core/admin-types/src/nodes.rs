@@ -14,9 +14,7 @@ pub struct Node {
     pub provision_state: String,
     pub power_state: Option<String>,
     pub power_state_from: Option<PowerSource>,
-    /// Since 0.3.0.
-    #[schemars(with = "Box<str>")]
-    pub rack: Option<Box<str>>,
+    pub rack: Box<str>,
     pub held: Option<Held>,
     pub queued: Option<String>,
     pub maintenance: bool,
@@ -25,33 +23,24 @@ pub struct Node {
     pub last_error: Option<Box<str>>,
     pub conductor: Option<Box<str>>,
     pub conductor_why: Option<String>,
-    #[schemars(extend("deprecated" = true))]
-    pub owner: Option<Box<str>>,
-    #[schemars(extend("deprecated" = true))]
-    pub owned_by: Option<String>,
     pub pin: Option<Box<str>>,
     pub epoch: u64,
     pub revision: u64,
     pub acted: Option<Acted>,
     pub login_refused: Option<RefusedLogin>,
     pub previous_password: Option<PreviousPassword>,
-    /// Since 0.3.0.
-    #[serde(default)]
     pub unreachable_from: Vec<String>,
     pub unfenced_session: Option<String>,
     pub lock: Option<Lock>,
     pub compute: Option<PowerEvent>,
     pub live: Option<Live>,
     pub live_unknown_because: Option<String>,
-    /// Null unless `baton deploy` has installed the instance. Since 0.4.0.
+    /// Null unless `baton deploy` has installed the instance.
     pub system: Option<InstalledSystem>,
-    /// Since 0.5.0.
-    #[serde(default)]
     pub protections: Vec<Protection>,
     /// Why an operator's request for this node would be refused now. The keys are bulk actions,
     /// such as `on` and `deploy`, and the provision targets `manage`, `inspect`, `abort`, `unhold`
-    /// and `active`. Since 0.5.0.
-    #[serde(default)]
+    /// and `active`.
     pub refusals: std::collections::BTreeMap<String, String>,
 }
 
@@ -200,10 +189,6 @@ pub struct Pin {
     pub conductor: Box<str>,
     pub current_conductor: Option<Box<str>>,
     pub current_conductor_why: Option<&'static str>,
-    #[schemars(extend("deprecated" = true))]
-    pub owner: Option<Box<str>>,
-    #[schemars(extend("deprecated" = true))]
-    pub owned_by: Option<&'static str>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -218,10 +203,6 @@ pub struct PinResult {
     pub pin: Option<Box<str>>,
     pub conductor: Option<Box<str>>,
     pub conductor_why: Option<&'static str>,
-    #[schemars(extend("deprecated" = true))]
-    pub owner: Option<Box<str>>,
-    #[schemars(extend("deprecated" = true))]
-    pub owned_by: Option<&'static str>,
 }
 
 /// The deletion of a node.
@@ -236,7 +217,7 @@ pub struct Removal {
     pub created_at: Option<String>,
     /// As in the history of a node.
     pub event: String,
-    /// Missing if the machine has had an instance after its last erasure. Since 0.8.0.
+    /// Missing if the machine has had an instance after its last erasure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "LastErasure")]
     pub erasure: Option<LastErasure>,

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 pub struct RolloutRequest {
     pub runbook: String,
     pub runbook_revision: Option<u64>,
-    /// From the comparison with the baseline, as for a bulk action. Since 0.4.0.
+    /// From the comparison with the baseline, as for a bulk action.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub as_of: Option<u64>,
     /// By name or UUID. They are started in this order, as far as the limits allow.
@@ -91,7 +91,7 @@ pub struct RolloutDetail {
     pub rollout: Rollout,
     pub machines: Vec<RolloutMachine>,
     /// For a deployment without a machine in progress, as far as this conductor has seen it since
-    /// its start. Since 0.7.0.
+    /// its start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stages: Vec<crate::StageTime>,
 }

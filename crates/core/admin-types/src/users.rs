@@ -12,7 +12,7 @@ pub const UNIX_USER_HEADER: &str = "x-baton-unix-user";
 /// The header that the responses of `baton observe` have.
 pub const OBSERVING_HEADER: &str = "x-baton-observing";
 
-/// A successful response of the admin API has the name of the site in this header. Since 0.7.0.
+/// A successful response of the admin API has the name of the site in this header.
 pub const SITE_HEADER: &str = "x-baton-site";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
@@ -63,7 +63,7 @@ pub struct WhoAmI {
 pub struct Users {
     pub users: Vec<User>,
     /// Those of this conductor's `htpasswd` file, unless they are revoked. Their `issued_at` is
-    /// empty. Since 0.5.0.
+    /// empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub file_users: Vec<User>,
 }
@@ -86,7 +86,7 @@ pub struct User {
     /// In the response to a revocation: the user's rollouts, which are paused now.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub paused_rollouts: Vec<u32>,
-    /// Missing if the role covers all nodes. Since 0.8.0.
+    /// Missing if the role covers all nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub project: Option<String>,
 }
@@ -99,11 +99,11 @@ pub struct UserRequest {
     /// Gives an existing user this role and a new token.
     #[serde(default)]
     pub replace: bool,
-    /// The token stops working after this many seconds. Since 0.5.0.
+    /// The token stops working after this many seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expires_in_s: Option<u32>,
     /// The role covers only the nodes that this project owns or leases, and only the Bare Metal
-    /// API. Default with `replace`: the user's project. Since 0.8.0.
+    /// API. Default with `replace`: the user's project.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub project: Option<String>,
 }
@@ -114,10 +114,9 @@ pub struct UserAdded {
     pub role: Role,
     /// Also the user's password. It cannot be read again.
     pub token: String,
-    /// Since 0.8.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub project: Option<String>,
-    /// How the user of a project can reach other machines all the same. Since 0.8.0.
+    /// How the user of a project can reach other machines all the same.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

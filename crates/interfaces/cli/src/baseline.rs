@@ -281,7 +281,7 @@ impl AdminClient {
         &self,
         args: &BaselineArgs,
         baseline: &wire::Baseline,
-        as_of: Option<u64>,
+        as_of: u64,
         mut nodes: Vec<Node>,
         unread: &BTreeSet<String>,
         print: &dyn Fn(&str),
@@ -341,8 +341,8 @@ impl AdminClient {
         });
         let request = wire::RolloutRequest {
             runbook,
-            runbook_revision: baseline.revision,
-            as_of,
+            runbook_revision: Some(baseline.revision),
+            as_of: Some(as_of),
             nodes: nodes.collect(),
             at_once: Some(args.at_once),
             per_rack: args.per_rack,

@@ -73,16 +73,14 @@ impl AdminClient {
         body: wire::BulkRequest,
         preview: &mut wire::BulkPreview,
     ) -> Result<(), ClientError> {
-        if let Some(refusals) = &mut preview.refusals {
-            let body = wire::BulkRequest {
-                dry_run: true,
-                ..body
-            };
-            let (effects, summary) = self.reports_of(path, &body, &|_| {}).await?;
-            *refusals = summary.causes;
-            if body.edit.is_some() {
-                preview.effects = effects;
-            }
+        let body = wire::BulkRequest {
+            dry_run: true,
+            ..body
+        };
+        let (effects, summary) = self.reports_of(path, &body, &|_| {}).await?;
+        preview.refusals = summary.causes;
+        if body.edit.is_some() {
+            preview.effects = effects;
         }
         Ok(())
     }
@@ -233,7 +231,7 @@ fn describe_erasure(one: &wire::Erasure) -> String {
 
 /// Describes the machines of a preview that would fail; empty if there are none.
 pub(super) fn refusals(preview: &wire::BulkPreview) -> String {
-    let causes = Vec::from_iter(preview.refusals.iter().flatten().map(describe));
+    let causes = Vec::from_iter(preview.refusals.iter().map(describe));
     if causes.is_empty() {
         return String::new();
     }
@@ -242,7 +240,7 @@ pub(super) fn refusals(preview: &wire::BulkPreview) -> String {
 
 /// Ends a dry run, with an error if a machine would fail.
 pub(super) fn end_dry_run(preview: &wire::BulkPreview) -> Result<(), ClientError> {
-    let causes = preview.refusals.iter().flatten();
+    let causes = preview.refusals.iter();
     match causes.map(|cause| cause.nodes.len()).sum::<usize>() {
         0 => Ok(()),
         failed => Err(ClientError::new(format!(

@@ -252,7 +252,7 @@ impl AdminClient {
         let trusted = args.review(self, &changing)?;
         let trusted = trusted.ok_or_else(|| ClientError::new("cancelled; nothing was changed"))?;
         body.trust = Vec::from_iter(trusted);
-        body.as_of = head.as_of;
+        body.as_of = Some(head.as_of);
         let (path, mut rotated) = ("/admin/v1/enroll", Ok(()));
         if let Some(file) = &args.new_passwords {
             // The last request reports the rows that still fail.

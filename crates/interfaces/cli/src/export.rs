@@ -176,7 +176,7 @@ fn inventory_file(rows: &[Row]) -> String {
     let cells = |(node, details): &Row| {
         let own = json!([
             // A node without a name is listed by its UUID.
-            Some(&node.name).filter(|name| Some(name.as_str()) != details.uuid.as_deref()),
+            Some(&node.name).filter(|name| **name != details.uuid),
             details.uuid,
             details.bmc,
             details.system_id,
@@ -297,7 +297,7 @@ impl AdminClient {
     async fn full_inventory(&self, rows: &[Row]) -> Result<String, ClientError> {
         let (mut nodes, mut omitted) = (Vec::new(), Vec::new());
         for (_, details) in rows {
-            let uuid = details.uuid.as_deref().unwrap_or_default();
+            let uuid = &details.uuid;
             let node = self.get(&format!("/v1/nodes/{uuid}")).await?;
             let ports = self
                 .list_all("ports", &format!("detail=true&node={uuid}"))

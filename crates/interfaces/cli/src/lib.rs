@@ -298,12 +298,7 @@ impl AdminClient {
         if !json {
             return Ok(status::table(&parse(&cluster)?, &parse(&members)?));
         }
-        for name in [
-            "members",
-            "nodes_without_conductor",
-            "unowned_nodes",
-            "feature_level",
-        ] {
+        for name in ["members", "nodes_without_conductor", "feature_level"] {
             cluster[name] = members[name].clone();
         }
         Ok(format!("{cluster:#}"))

@@ -76,13 +76,10 @@ pub(super) fn fleet(
     });
     for problem in problems {
         let count = problem.count;
-        let headline = problem
-            .headline
-            .clone()
-            .unwrap_or_else(|| format!("{count} {}", problem.what));
-        let mut line = match display_text(&headline).strip_prefix(&format!("{count} ")) {
+        let headline = display_text(&problem.headline);
+        let mut line = match headline.strip_prefix(&format!("{count} ")) {
             Some(rest) => format!("{count:>6} {rest}"),
-            None => format!("       {}", display_text(&headline)),
+            None => format!("       {headline}"),
         };
         if let Some(since) = problem.since.as_deref() {
             line = format!("{}, since {since}", line.trim_end_matches('.'));
@@ -305,7 +302,7 @@ mod tests {
         let calm = fleet(&summary, &members, &[]);
         assert!(calm.ends_with("nothing needs attention"), "{calm}");
         let names: Vec<String> = (0..7).map(|n| format!("r{n}")).collect();
-        let problem = json!({"count": 5000, "what": "BMCs refuse the login", "names": names, "help": "Correct them."});
+        let problem = json!({"count": 5000, "headline": "5000 BMCs refuse the login", "names": names, "help": "Correct them."});
         let text = fleet(&summary, &members, &[with_defaults(&problem)]);
         for part in [
             "1 of 2 up",

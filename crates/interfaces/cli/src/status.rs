@@ -43,9 +43,7 @@ pub(super) fn table(status: &wire::Cluster, report: &wire::Members) -> String {
         text.push('\n');
     };
     line(format!("cluster   {}", display_text(&status.cluster)));
-    if let Some(level) = report.feature_level {
-        line(format!("features  level {level}"));
-    }
+    line(format!("features  level {}", report.feature_level));
     line(format!("leader    {leader}, term {}", status.term));
     line(format!(
         "log       {} written, {} applied, snapshot up to {}",
@@ -58,7 +56,7 @@ pub(super) fn table(status: &wire::Cluster, report: &wire::Members) -> String {
         status.disk_bytes.unwrap_or(0) >> 10,
         status.me
     ));
-    if let Some(without @ 1..) = report.nodes_without_conductor {
+    if let without @ 1.. = report.nodes_without_conductor {
         line(format!("unmanaged {without} nodes have no conductor"));
     }
     line(String::new());
@@ -117,7 +115,7 @@ mod tests {
                 {"id": 1, "host": "c1", "address": "10.0.0.1:6387", "version": "0.3.0", "role": "leader", "leader": true, "status": "up",
                  "feature_level": 3, "behind": 0, "heard_ms": null, "nodes": 40, "drivers": []},
                 {"id": 99, "host": "c2.rack2", "address": "10.0.0.2:6387", "role": "learner", "leader": false,
-                 "status": null, "behind": 7, "heard_ms": 12, "nodes": 0, "drivers": null},
+                 "status": null, "behind": 7, "heard_ms": 12, "nodes": 0, "drivers": []},
             ],
         });
         let cluster = with_defaults(&status);

@@ -1,9 +1,49 @@
 //! The types against conductors of other versions.
 
 use baton_admin_types::*;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, from_value, json};
-use std::fs;
+
+const LAST_RELEASE: &str = include_str!("../../../../../tests/released/0c3b08f/responses.jsonl");
+
+/// Returns the paths and the responses that were recorded from the last release.
+fn recorded() -> impl Iterator<Item = (&'static str, Value)> {
+    LAST_RELEASE
+        .lines()
+        .map(|line| serde_json::from_str(line).expect("JSON"))
+}
+
+fn response_of(wanted: &str) -> Value {
+    recorded()
+        .find(|(path, _)| *path == wanted)
+        .expect("recorded")
+        .1
+}
+
+/// Reads a response as the command line does, and writes it as a conductor does.
+fn rewritten<T: Serialize + DeserializeOwned>(response: &Value) -> serde_json::Result<Value> {
+    T::deserialize(response).map(|read| json!(read))
+}
+
+/// Returns the paths of the fields of `old` that `new` lacks.
+fn missing(old: &Value, new: &Value, path: &str) -> Vec<String> {
+    match old {
+        Value::Object(fields) => fields
+            .iter()
+            .flat_map(|(name, old)| match new.get(name) {
+                Some(new) => missing(old, new, &format!("{path}.{name}")),
+                None => vec![format!("{path}.{name}")],
+            })
+            .collect(),
+        Value::Array(items) => items
+            .iter()
+            .zip(new.as_array().into_iter().flatten())
+            .flat_map(|(old, new)| missing(old, new, path))
+            .collect(),
+        _ => Vec::new(),
+    }
+}
 
 fn error_of<T: DeserializeOwned>(response: Value) -> Option<String> {
     from_value::<T>(response)
@@ -12,38 +52,63 @@ fn error_of<T: DeserializeOwned>(response: Value) -> Option<String> {
 }
 
 #[test]
-fn the_responses_of_each_release_are_readable() {
-    let releases = fs::read_dir("../../../tests/released").unwrap();
-    let releases = releases.map(|entry| entry.unwrap().path());
-    for release in releases.filter(|path| path.join("expected.json").is_file()) {
-        let lines = fs::read_to_string(release.join("responses.jsonl")).unwrap();
-        assert!(!lines.is_empty(), "{release:?}");
-        for line in lines.lines() {
-            let (path, response): (&str, Value) = serde_json::from_str(line).unwrap();
-            let error_of = match path {
-                "cluster" => error_of::<Cluster>,
-                "members" => error_of::<Members>,
-                "summary" => error_of::<Summary>,
-                "attention" => error_of::<Vec<Problem>>,
-                "fleet" => error_of::<Fleet>,
-                "locks" => error_of::<Locks>,
-                "nodes/sim-00001" => error_of::<Node>,
-                "nodes/sim-00001/sensors" => error_of::<Sensors>,
-                "baselines" => error_of::<Baselines>,
-                "corrections" => error_of::<Corrections>,
-                "racks" => error_of::<Racks>,
-                "rollouts" => error_of::<Rollouts>,
-                "rollouts/1" => error_of::<RolloutDetail>,
-                "bulk/off?select=*" => error_of::<BulkPreview>,
-                _ => panic!("no type for {path}"),
-            };
-            assert_eq!(error_of(response), None, "{release:?}: {path}");
-        }
+fn the_responses_of_the_last_release_are_readable_and_their_fields_still_sent() {
+    let mut gone = Vec::new();
+    for (path, response) in recorded() {
+        let rewritten = match path {
+            "cluster" => rewritten::<Cluster>,
+            "members" => rewritten::<Members>,
+            "summary" => rewritten::<Summary>,
+            "attention" => rewritten::<Vec<Problem>>,
+            "fleet" => rewritten::<Fleet>,
+            "locks" => rewritten::<Locks>,
+            "nodes/sim-00001" => rewritten::<Node>,
+            "nodes/sim-00001/sensors" => rewritten::<Sensors>,
+            "baselines" => rewritten::<Baselines>,
+            "corrections" => rewritten::<Corrections>,
+            "racks" => rewritten::<Racks>,
+            "rollouts" => rewritten::<Rollouts>,
+            "rollouts/1" => rewritten::<RolloutDetail>,
+            "bulk/off?select=*" => rewritten::<BulkPreview>,
+            _ => panic!("no type for {path}"),
+        };
+        gone.extend(missing(&response, &rewritten(&response).expect(path), path));
     }
+    gone.sort();
+    // The command line of the last release does not require these.
+    assert_eq!(gone, ["nodes/sim-00001.owned_by", "nodes/sim-00001.owner"]);
 }
 
 #[test]
-fn a_bulk_request_has_only_fields_of_0_3_by_default() {
+fn deprecated_fields_are_not_required() {
+    let without = |path: &str, names: &[&str]| {
+        let mut response = response_of(path);
+        for name in names {
+            response.as_object_mut().unwrap().remove(*name).unwrap();
+        }
+        response
+    };
+    assert_eq!(
+        error_of::<Members>(without("members", &["unowned_nodes"])),
+        None
+    );
+    assert_eq!(error_of::<Summary>(without("summary", &["unowned"])), None);
+    assert_eq!(
+        error_of::<Fleet>(without("fleet", &["owners", "owner"])),
+        None
+    );
+}
+
+#[test]
+fn the_preview_of_an_emergency_stop_is_readable_below_feature_level_4() {
+    let mut preview = response_of("bulk/off?select=*");
+    preview["as_of"] = Value::Null;
+    assert_eq!(error_of::<BulkPreview>(preview), None);
+}
+
+/// A conductor of the last release refuses a field that it does not know.
+#[test]
+fn a_bulk_request_has_no_new_fields_by_default() {
     let known = json!({"select": "*", "digest": null, "reason": null, "deploy": null, "at_once": 50, "failures": 5});
     assert_eq!(json!(BulkRequest::new("*".into())), known);
 }

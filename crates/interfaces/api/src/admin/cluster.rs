@@ -45,8 +45,8 @@ pub(super) async fn report(State(admin): AdminState) -> JsonReply<wire::Cluster>
             host: intruder.host,
             heard_ms: intruder.heard_ms,
         }),
-        sessions_lost: Some(report.sessions_lost),
-        heartbeat_ms: Some(report.heartbeat_ms),
+        sessions_lost: report.sessions_lost,
+        heartbeat_ms: report.heartbeat_ms,
         damaged_fields,
     })
 }
@@ -127,9 +127,9 @@ pub(super) async fn members(State(admin): AdminState) -> JsonReply<wire::Members
         me: report.me.0,
         leader: report.leader.map(|id| id.0),
         term: report.term,
-        feature_level: Some(state.level()),
+        feature_level: state.level(),
         members,
-        nodes_without_conductor: Some(without_conductor),
+        nodes_without_conductor: without_conductor,
         unowned_nodes: without_conductor,
     })
 }
@@ -198,7 +198,7 @@ pub(super) async fn summary(State(admin): AdminState) -> JsonReply<wire::Summary
         maintenance: counts.maintenance,
         locked: counts.locked,
         changing_power: counts.busy_power,
-        without_conductor: Some(without_conductor),
+        without_conductor,
         unowned: without_conductor,
         site: admin.site(),
         outbox: wire::Outbox {

@@ -179,7 +179,7 @@ fn details(
     let further = further.into_iter().filter(|(_, is_set)| *is_set);
     wire::Details {
         further_settings: further.map(|(name, _)| name.to_owned()).collect(),
-        uuid: Some(node.id.to_string()),
+        uuid: node.id.to_string(),
         serial: text(&vendor["serial_number"]),
         bmc,
         system_id,

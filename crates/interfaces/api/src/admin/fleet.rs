@@ -179,7 +179,7 @@ fn columns(
         },
     )?;
     fleet.total = total;
-    fleet.matching = Some(matching);
+    fleet.matching = matching;
     fleet.states = states.list();
     fleet.warning = warning;
     fleet.conductors = conductors.list();

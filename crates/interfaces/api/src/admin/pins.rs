@@ -37,10 +37,8 @@ pub(super) async fn list(State(admin): AdminState) -> JsonReply<wire::Pins> {
             node: node.id.0,
             name: node.name.clone(),
             conductor: node.pin.clone().unwrap_or_default(),
-            current_conductor: current.clone(),
+            current_conductor: current,
             current_conductor_why: why,
-            owner: current,
-            owned_by: why,
         }
     });
     JsonReply::of(&wire::Pins {
@@ -111,10 +109,8 @@ async fn edit(
             let document = wire::PinResult {
                 node: node.0,
                 pin,
-                conductor: conductor.clone(),
+                conductor,
                 conductor_why: why,
-                owner: conductor,
-                owned_by: why,
             };
             drop(state);
             Ok(JsonReply::of(&document))

@@ -47,7 +47,7 @@ fn count(state: &ClusterState, reported: &Reported, now: WallMs) -> wire::Racks 
         let power = reported.racks.get(&name);
         wire::Rack {
             watts: power.map(|sum| (sum.milliwatts + 500) / 1000),
-            metered: Some(power.map_or(0, |sum| sum.nodes)),
+            metered: power.map_or(0, |sum| sum.nodes),
             name,
             ..rack
         }

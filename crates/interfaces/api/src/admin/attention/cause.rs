@@ -126,8 +126,8 @@ impl Cause {
             Some((unit, None)) => format!("{count} {unit}{plural}: {what}"),
         };
         Problem {
-            cause: Some(self.name().to_owned()),
-            headline: Some(headline),
+            cause: self.name().to_owned(),
+            headline,
             ..problem
         }
     }
@@ -166,7 +166,7 @@ mod tests {
                 count,
                 ..Problem::default()
             });
-            assert_eq!(problem.headline.as_deref(), Some(expected));
+            assert_eq!(problem.headline, expected);
         }
     }
 

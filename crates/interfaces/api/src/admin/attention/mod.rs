@@ -332,11 +332,7 @@ pub(super) async fn register(registry: &mut Registry, admin: &Arc<Admin>) {
     let (first, scanned) = problems(admin, &*Reported::recent(admin).await).await;
     let mut counts = BTreeMap::from_iter(Cause::ALL.iter().map(|cause| (cause.name(), 0)));
     for problem in first.iter().chain(&scanned.0) {
-        if let Some(count) = problem
-            .cause
-            .as_deref()
-            .and_then(|name| counts.get_mut(name))
-        {
+        if let Some(count) = counts.get_mut(problem.cause.as_str()) {
             *count += problem.count;
         }
     }
@@ -395,7 +391,7 @@ mod tests {
                 &Reported::default(),
                 WallMs(minutes * 60_000),
             );
-            let differs = |one: &Problem| one.cause.as_deref() == Some("nova_differs");
+            let differs = |one: &Problem| one.cause == "nova_differs";
             assert_eq!(found.0.iter().any(differs), is_reported, "{status:?}");
         }
     }
@@ -429,11 +425,11 @@ mod tests {
                 }
             }
             let mut found = scan(&ClusterState::restore(records), &reported, WallMs(0)).0;
-            found.retain(|one| one.cause.as_deref() != Some("no_conductor"));
+            found.retain(|one| one.cause != "no_conductor");
             let [one] = &found[..] else {
                 panic!("{} problems", found.len())
             };
-            assert_eq!(one.headline.as_deref(), Some(expected));
+            assert_eq!(one.headline, expected);
             assert!(
                 one.select
                     .as_ref()

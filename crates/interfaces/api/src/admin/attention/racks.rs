@@ -70,11 +70,9 @@ mod tests {
                 WallMs(0),
             )
             .0;
-            let found = found
-                .iter()
-                .find(|one| one.cause.as_deref() == Some("rack_health"));
+            let found = found.iter().find(|one| one.cause == "rack_health");
             assert_eq!(
-                found.and_then(|one| one.headline.as_deref()),
+                found.map(|one| one.headline.as_str()),
                 is_rack.then_some("3 machines: hardware health Critical at the same time in r1")
             );
         }

@@ -178,7 +178,7 @@ fn compare(
     });
     wire::Baseline {
         runbook: runbook.name.clone().unwrap_or_default(),
-        revision: Some(runbook.revision.0),
+        revision: runbook.revision.0,
         problem: problem.map(Into::into),
         steps: steps.collect(),
         not_compared: Vec::from_iter(passwords),
@@ -227,7 +227,7 @@ fn report(admin: &Admin, query: wire::BaselineQuery) -> JsonResult<wire::Baselin
     }
     let confirmed = state.confirm(machines.iter().map(|(node, _)| &**node), now);
     Ok(JsonReply::of(&wire::Baselines {
-        as_of: Some(confirmed.as_of),
+        as_of: confirmed.as_of,
         total: marked.len(),
         baselines,
     }))

@@ -225,7 +225,7 @@ fn describe(
             )
         }),
         effects: action.effects(&plan.nodes, provided, query.keep_data),
-        refusals: Some(action.refusals(records, &plan.nodes)),
+        refusals: action.refusals(records, &plan.nodes),
         warning: plan.warning,
         as_of: Some(plan.confirmed.as_of),
     }))

@@ -36,7 +36,7 @@ pub(super) async fn preview(
         (format!("{}\n", json!(request.head)), "", "")
     } else {
         let (format, warnings) = (json!(request.head.format), json!(request.head.warnings));
-        let as_of = json!(request.head.as_of);
+        let as_of = request.head.as_of;
         let head =
             format!(r#"{{"format":{format},"warnings":{warnings},"as_of":{as_of},"machines":["#);
         (head, ",", "]}")

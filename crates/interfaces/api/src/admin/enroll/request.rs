@@ -97,7 +97,7 @@ impl Request {
                 format: inventory.format.to_owned(),
                 warnings: inventory.warnings.into_iter().chain(warnings).collect(),
                 total: entries.len(),
-                as_of: Some(confirmed.as_of),
+                as_of: confirmed.as_of,
             },
             entries,
             planner: Planner {
