@@ -4,6 +4,7 @@ use crate::config::Config;
 use crate::option::kinds::AMQP_NAME_MAX;
 use crate::problem::{ConfigLocation, Problem};
 use crate::sections::{AuthStrategy, LogsBackend};
+use baton_model::url::{is_web_url, strip_scheme};
 use std::collections::BTreeSet;
 
 type Key = (&'static str, &'static str);
@@ -223,7 +224,7 @@ const RULES: &[Contradiction] = &[
                         .chars()
                         .all(|c| c.is_ascii_graphic() && !"?#@".contains(c))
             };
-            (!url.strip_prefix("https://").is_some_and(is_clean)).then(|| {
+            (!strip_scheme(url, "https").is_some_and(is_clean)).then(|| {
                 "`redfish.event_url` must be the HTTPS address of `deploy.tls_listen`, such as https://192.0.2.10:8443"
                     .to_owned()
             })
@@ -233,11 +234,8 @@ const RULES: &[Contradiction] = &[
         keys: &[("log", "otlp_endpoint")],
         find: |config| {
             let url = config.log.otlp_endpoint.as_deref()?;
-            let is_web = ["http://", "https://"]
-                .iter()
-                .any(|start| url.starts_with(start));
             let is_clean = url.chars().all(|c| c.is_ascii_graphic());
-            (!is_web || !is_clean).then(|| {
+            (!is_web_url(url) || !is_clean).then(|| {
                 format!("`log.otlp_endpoint` = \"{url}\" must be an address such as http://127.0.0.1:4318")
             })
         },
@@ -350,7 +348,7 @@ const RULES: &[Contradiction] = &[
                 .external_http_url
                 .iter()
                 .chain(&deploy.external_callback_url);
-            urls.any(|url| !baton_model::url::is_web_url(url)).then(|| {
+            urls.any(|url| !is_web_url(url)).then(|| {
                 "`deploy.external_http_url` and `external_callback_url` must begin with http:// or https://".to_owned()
             })
         },

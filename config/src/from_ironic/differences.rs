@@ -4,6 +4,7 @@ use super::values::{Value, Values};
 use crate::option::Kind as _;
 use crate::option::spec::Spec;
 use baton_model::inspection::options::Hook;
+use baton_model::url::Url;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -52,15 +53,15 @@ pub(super) fn value_for(
         }
         ("deploy", "tls_listen") if has_tls(values) => {
             // `tls_listen` needs `listen`.
-            address_in(&values.given("deploy", "http_url")?.text, HTTP)?;
+            address_in(&values.given("deploy", "http_url")?.text, "http")?;
             let url = values.given("deploy", "external_http_url")?;
-            let address = address_in(&url.text, HTTPS)?;
+            let address = address_in(&url.text, "https")?;
             note("from `external_http_url`, with the certificate of the API");
             Some(with_text(url, &address.to_string()))
         }
         ("deploy", "tls_listen") => {
             let url = values.given("deploy", "external_http_url")?;
-            if url.text.starts_with("https://") {
+            if Url::split(&url.text).has_scheme("https") {
                 note(
                     "nothing serves `external_http_url`, so virtual media fails; set this option to its port, with `cert_file` and `key_file`",
                 );
@@ -84,7 +85,7 @@ pub(super) fn value_for(
         }
         ("deploy", "listen") => {
             let url = values.given("deploy", "http_url")?;
-            let address = address_in(&url.text, HTTP);
+            let address = address_in(&url.text, "http");
             note(match address {
                 Some(_) => {
                     "from `http_url`; if Ironic's web server stays on this host, choose another \
@@ -267,15 +268,12 @@ pub(super) fn find(folders: &[PathBuf], name: &str) -> Result<Option<PathBuf>, S
     Ok(None)
 }
 
-/// The start of a URL, and its default port.
-type Scheme = (&'static str, u16);
-const HTTP: Scheme = ("http://", 80);
-const HTTPS: Scheme = ("https://", 443);
-
 /// Returns the address of a URL with this scheme whose host is an IP address. A name may belong to
 /// a proxy.
-fn address_in(url: &str, (start, port): Scheme) -> Option<SocketAddr> {
-    let host = url.strip_prefix(start)?.split('/').next()?;
-    let address = host.parse().or_else(|_| format!("{host}:{port}").parse());
-    address.ok()
+fn address_in(url: &str, scheme: &str) -> Option<SocketAddr> {
+    let url = Some(Url::split(url)).filter(|url| url.has_scheme(scheme) && url.login.is_none())?;
+    Some(SocketAddr::new(
+        url.host_and_port().0.parse().ok()?,
+        url.web_port()?,
+    ))
 }

@@ -6,6 +6,7 @@
 
 use super::{Kind, Misfit, Raw};
 use baton_model::secret::Secret;
+use baton_model::url::strip_scheme;
 use percent_encoding::percent_decode_str;
 use std::net::Ipv6Addr;
 use std::num::NonZeroU16;
@@ -54,7 +55,7 @@ impl Kind for TransportUrl {
 fn parse(text: &str) -> Result<TransportUrl, &'static str> {
     const MALFORMED: &str = "is not like `rabbit://user:password@host:port,user:password@host:port/vhost`; in a password, write \
                              `,` as `%2C` and `/` as `%2F`";
-    let rest = text.strip_prefix("rabbit://");
+    let rest = strip_scheme(text, "rabbit");
     let rest = rest.ok_or("does not begin with `rabbit://`: baton supports only RabbitMQ")?;
     if rest.contains('?') {
         return Err(

@@ -9,6 +9,7 @@ use baton_config::tls::{system_authorities, trusting};
 use baton_http::{HttpRequest, HttpResponse, NoResponse, Transport, error_text, json_request};
 use baton_model::deadlines;
 use baton_model::port::service::{Access, Service};
+use baton_model::url::Url;
 use baton_terminal::output;
 use http_body_util::{BodyExt as _, LengthLimitError};
 use hyper::body::{Body as _, Incoming};
@@ -96,7 +97,7 @@ impl Client {
     /// Creates a client for `urls`, such as `http://127.0.0.1:6386`. With `https` it trusts the
     /// system's certificate authorities.
     pub(crate) fn new(urls: Vec<String>) -> Self {
-        let authorities = if urls.iter().any(|url| url.starts_with("https:")) {
+        let authorities = if urls.iter().any(|url| Url::split(url).has_scheme("https")) {
             system_authorities()
         } else {
             RootCertStore::empty()

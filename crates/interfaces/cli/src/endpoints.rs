@@ -1,6 +1,7 @@
 //! Chooses one of the conductors that a client knows, and fails over to another one.
 
 use baton_http::{HttpRequest, NoResponse, Transport};
+use baton_model::url::Url;
 use baton_terminal::output;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use hyper::header::AUTHORIZATION;
@@ -44,17 +45,19 @@ pub(crate) fn addresses(list: &str) -> impl Iterator<Item = &str> {
 pub(crate) fn admin_urls(list: &str, has_ca: bool) -> Option<Vec<String>> {
     let mut urls = Vec::new();
     for address in addresses(list) {
-        let (scheme, place) = address.split_once("://").unwrap_or(("", address));
+        let url = Url::split(address);
+        let scheme = url.prefix.to_ascii_lowercase();
+        let place = address.strip_prefix(url.prefix)?;
         let [tls, plain] =
             ["https", "http"].map(|one| format!("{one}://{}", place.trim_end_matches('/')));
         tls.parse::<Uri>()
             .ok()
             .filter(|_| !place.contains(['@', '?', '#']))?;
-        match scheme {
-            "http" if !has_ca => urls.push(plain),
+        match scheme.as_str() {
+            "http://" if !has_ca => urls.push(plain),
             "" if !has_ca && is_local(&plain) => urls.push(plain),
             "" if !has_ca => urls.extend([tls, plain]),
-            "" | "http" | "https" => urls.push(tls),
+            "" | "http://" | "https://" => urls.push(tls),
             _ => return None,
         }
     }
@@ -113,7 +116,7 @@ impl Endpoints {
         }
         let url = self.current();
         if request.headers().contains_key(AUTHORIZATION)
-            && url.starts_with("http:")
+            && Url::split(url).has_scheme("http")
             && !is_local(url)
         {
             let text =
@@ -236,6 +239,14 @@ mod tests {
         assert_eq!(
             ["", "a:b:c", "ftp://a"].map(|list| urls(list, false)),
             [None, None, None]
+        );
+    }
+
+    #[test]
+    fn a_scheme_can_be_written_in_any_case() {
+        assert_eq!(
+            admin_urls("HTTP://c1:1 Https://c2:1", false).unwrap(),
+            ["http://c1:1", "https://c2:1"]
         );
     }
 

@@ -8,6 +8,7 @@ use super::screen::{ask_hidden, password_in};
 use super::{AdminClient, ClientError, parse, trusted_in};
 use baton_admin_types::{Endpoints, TOKEN_PREFIX, WhoAmI};
 use baton_config::{text_file, user};
+use baton_model::url::Url;
 use baton_terminal::output;
 use hyper::{Method, Uri};
 use serde::{Deserialize, Serialize};
@@ -62,7 +63,7 @@ struct Login {
 /// Returns the URL of an API, for an address as people type it.
 fn base_url(text: &str) -> Result<String, ClientError> {
     let text = text.trim();
-    let is_bare = !text.contains("://");
+    let is_bare = Url::split(text).scheme().is_none();
     let scheme = if is_bare { "https://" } else { "" };
     // The message omits the text, which may have a password.
     let invalid =
@@ -131,7 +132,7 @@ impl Login {
     /// loopback address of another host would lead to whatever runs here.
     fn urls(&self) -> Result<Vec<String>, ClientError> {
         let first = base_url(&self.endpoint)?;
-        let kind = |url: &str| (url.starts_with("https:"), is_local(url));
+        let kind = |url: &str| (Url::split(url).has_scheme("https"), is_local(url));
         let others = self
             .conductors
             .values()

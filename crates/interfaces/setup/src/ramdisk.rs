@@ -4,6 +4,7 @@ use crate::files::{self, Draft, Readers, digits, report};
 use crate::layout::Layout;
 use anyhow::{Context as _, ensure};
 use baton_config::Proxy;
+use baton_model::url::{Url, strip_scheme};
 use baton_provision::boot::FILE_BYTES_MAX;
 use baton_provision::image::sha256_in;
 use baton_provision::web::{HostPolicy, Web, WebAddress, WebError, WebOptions};
@@ -129,7 +130,7 @@ pub fn sha256_of(path: &Path) -> anyhow::Result<String> {
 pub(super) fn absolute(source: &str) -> String {
     let path = std::path::absolute(source)
         .ok()
-        .filter(|_| !source.contains("://"));
+        .filter(|_| Url::split(source).scheme().is_none());
     path.map_or_else(|| source.to_owned(), |path| path.display().to_string())
 }
 
@@ -197,7 +198,7 @@ pub(super) async fn install(
             })?
         } else {
             copy(
-                source.strip_prefix("file://").unwrap_or(source),
+                strip_scheme(source, "file").unwrap_or(source),
                 target,
                 layout,
             )?

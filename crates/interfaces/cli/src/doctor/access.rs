@@ -4,6 +4,7 @@
 use super::Finding;
 use baton_config::sections::AuthStrategy;
 use baton_config::{Config, Raw};
+use baton_model::url::strip_scheme;
 use std::collections::BTreeSet;
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt as _;
@@ -57,7 +58,7 @@ fn named_files(config: &Config) -> BTreeSet<PathBuf> {
         _ => None,
     });
     let agent = config.conductor.agent_urls();
-    let agent = agent.filter_map(|url| url.strip_prefix("file://").map(PathBuf::from));
+    let agent = agent.filter_map(|url| strip_scheme(url, "file").map(PathBuf::from));
     files.chain(agent).collect()
 }
 

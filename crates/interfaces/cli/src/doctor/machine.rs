@@ -12,7 +12,7 @@ use baton_model::causes::with_causes;
 use baton_model::ids::glance_id;
 use baton_model::node::protection::ProtectionKind;
 use baton_model::text::one_line;
-use baton_model::url::Url;
+use baton_model::url::{Url, strip_scheme};
 use hyper::{Method, Uri};
 use serde_json::Value;
 use std::path::Path;
@@ -98,9 +98,10 @@ pub(super) async fn examine(
         }
     }
     if let Some(url) = image {
-        found.push(match url.split_once("://") {
-            None | Some(("glance", _)) => Ok(format!("image_source {url}: in Glance; not checked")),
-            Some(("oci", _)) => Ok("image_source: in a registry; not checked".to_owned()),
+        let scheme = Url::split(url).scheme().map(str::to_ascii_lowercase);
+        found.push(match scheme.as_deref() {
+            None | Some("glance") => Ok(format!("image_source {url}: in Glance; not checked")),
+            Some("oci") => Ok("image_source: in a registry; not checked".to_owned()),
             Some(_) => fetch_with(&verify_ca, "image_source", url).await,
         });
     }
@@ -195,7 +196,7 @@ pub(crate) async fn fetch_with(verify_ca: &VerifyCa, what: &str, url: &str) -> C
     if let Some(id) = glance_id(url) {
         return Ok(format!("{what} {id}: in Glance; not checked"));
     }
-    if let Some(path) = url.strip_prefix("file://") {
+    if let Some(path) = strip_scheme(url, "file") {
         return match std::fs::metadata(Path::new(path)) {
             Ok(file) => Ok(format!("{what} {path}: {} MiB", file.len() >> 20)),
             Err(error) => Err(format!(

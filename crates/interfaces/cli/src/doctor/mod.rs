@@ -21,6 +21,7 @@ use baton_config::Config;
 use baton_config::sections::AuthStrategy;
 use baton_config::tls::{CertificateError, authorities, certificates, private_key};
 use baton_model::causes::with_causes;
+use baton_model::url::strip_scheme;
 use hyper::Uri;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier as _;
@@ -309,7 +310,7 @@ fn files(config: &Config, check_start: CheckStart) -> Vec<CheckResult> {
 
 /// Checks that a conductor could serve this kernel or ramdisk.
 async fn agent_file(config: &Config, url: &str) -> CheckResult {
-    let path = url.strip_prefix("file://");
+    let path = strip_scheme(url, "file");
     if path.is_none() && config.deploy.download_proxy.is_some() {
         return Ok("deploy agent: behind a proxy; not checked".to_owned());
     }

@@ -61,7 +61,7 @@ fn base_url(address: &str) -> Result<String, ClientError> {
     let login = Url::split(address).login.map(|login| format!("{login}@"));
     let address = address.replacen(&login.unwrap_or_default(), "", 1);
     let base = address.trim_end_matches('/').trim_end_matches("/v1");
-    if !base.starts_with("http://") && !base.starts_with("https://") {
+    if !Url::split(base).is_web() {
         let text =
             format!("`{base}` is not an API URL; write it as http://{base} or https://{base}");
         return Err(ClientError::new(text));

@@ -7,6 +7,7 @@ use crate::import::{IronicLogin, IronicNode, IronicReader, Keystone, secrets};
 use crate::screen::{ask_hidden, password_in};
 use crate::{ClientError, enroll};
 use baton_model::secret::Secret;
+use baton_model::url::Url;
 use baton_terminal::output::warn;
 use serde_json::{Value, json};
 use std::collections::HashSet;
@@ -93,7 +94,7 @@ impl ObserveArgs {
                 "the source must be an existing file, or a URL without `USER:PASSWORD@`; for Ironic, set OS_USERNAME and OS_PASSWORD",
             ));
         }
-        if self.source.starts_with("http://") || self.source.starts_with("https://") {
+        if Url::split(&self.source).is_web() {
             return self.read_ironic(keystone).await;
         }
         if self.driver_info.is_some() {
