@@ -65,8 +65,7 @@ fn each_selected(
     Selector::new([select])
         .check(impact)
         .map_err(AdminError::of_select)?;
-    let now = admin.ports.env.clock.wall();
-    let mut slip = selector.ineffective_owner(state);
+    let (now, mut slip) = (admin.ports.env.clock.wall(), None);
     let mut expected = selector.expected();
     for node in selector.candidates(state) {
         expected.observe(state, node);

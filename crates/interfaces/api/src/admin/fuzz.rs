@@ -22,6 +22,6 @@ pub fn selector(text: &str, state: &ClusterState) {
             assert!(!narrower.matches(state, node, now));
         }
     }
-    drop((expected.missing(), selector.ineffective_owner(state)));
+    drop(expected.missing());
     drop(selector.unused_term(state));
 }

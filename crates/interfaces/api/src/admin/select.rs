@@ -299,8 +299,9 @@ impl Matcher {
     /// Parses the selector of a request.
     ///
     /// # Errors
-    /// A term is invalid, or a value of `owner` fits a conductor. `owner` used to stand for
-    /// `conductor`, and a script that means that would select other nodes than it expects.
+    /// A term is invalid, a value of `owner` fits a conductor, or `owner=none` excludes no node.
+    /// `owner` used to stand for `conductor`, and a script that means that would select other nodes
+    /// than it expects.
     pub(super) fn of_request(text: &str, state: &ClusterState) -> Result<Self, String> {
         let selector = Self::parse(text)?;
         let owners = selector
@@ -317,6 +318,14 @@ impl Matcher {
                      whole name; if a conductor has that name too, name the nodes that \
                      `baremetal node list --owner NAME` lists"
                 ));
+            }
+            let wants_none = !test.is_negated && test.wanted.iter().any(|one| one == "none");
+            if wants_none && state.nodes().all(|node| node.owner.is_none()) {
+                return Err(
+                    "no node has an owner, so `owner=none` would match all nodes: leave it \
+                            out, or write `conductor=none` for the nodes without a conductor"
+                        .to_owned(),
+                );
             }
         }
         Ok(selector)
@@ -372,17 +381,6 @@ impl Matcher {
             marks: marks.collect(),
             values: values.map(|(of, wanted)| (of, wanted.clone())).collect(),
         }
-    }
-
-    /// Describes an `owner=none` that excludes no node. It used to stand for `conductor=none`.
-    pub(super) fn ineffective_owner(&self, state: &ClusterState) -> Option<String> {
-        let wants_none = |test: &NodeFilter| {
-            test.of == FilterKey::Owner && !test.is_negated && test.matches("none")
-        };
-        let text = "no node has an owner, so `owner=none` matches all nodes: leave it out, or \
-                    write `conductor=none` for the nodes without a conductor";
-        (self.tests.iter().any(wants_none) && state.nodes().all(|node| node.owner.is_none()))
-            .then(|| text.to_owned())
     }
 
     /// Returns the patterns that are matched against UUIDs. A pattern is used for UUIDs only if it

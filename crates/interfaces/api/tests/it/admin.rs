@@ -787,21 +787,18 @@ async fn the_filter_owner_refuses_the_name_of_a_conductor() {
     assert_eq!(listed["nodes"][0]["name"], "one", "as the refusal advises");
 }
 
-/// A script that still means `conductor=none` selects the whole fleet.
+/// A script that still means `conductor=none` would select the whole fleet.
 #[tokio::test]
-async fn owner_none_is_a_slip_while_no_node_has_an_owner() {
+async fn owner_none_is_refused_while_no_node_has_an_owner() {
     let world = World::new();
     world.enroll("one").await;
     world.enroll("two").await;
-    let (names, warning) = select(&world, "owner=none").await;
-    assert_eq!(names, json!(["one", "two"]));
-    assert!(warning.to_string().contains("`conductor=none`"));
-    let body = json!({"select": "owner=none", "dry_run": true});
-    let erase = async || crate::bulk::post(&world, "erase", None, body.clone()).await;
-    let (status, text) = erase().await;
+    let body = json!({"select": "owner=none"});
+    let switch_off = async || crate::bulk::post(&world, "off", None, body.clone()).await;
+    let (status, text) = switch_off().await;
     assert!(status == 400 && text.contains("`conductor=none`"), "{text}");
     set_owner(&world, "red").await;
-    let (status, text) = erase().await;
+    let (status, text) = switch_off().await;
     assert!(status == 200 && text.contains("two"), "{text}");
 }
 
