@@ -9,7 +9,7 @@ mod index;
 mod pattern;
 mod search;
 
-use self::pattern::{Block, HostRange, split_list};
+use self::pattern::{HostRange, split_list};
 use super::trouble::{has_log_alarm, held_for, power_word};
 use baton_admin_types::Selector;
 use baton_model::hardware::bmc_target;
@@ -22,6 +22,7 @@ use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::object::Kind;
 use baton_model::ownership::without_route;
 use baton_model::state::ClusterState;
+use ipnet::IpNet;
 use std::collections::{BTreeSet, HashSet};
 use std::net::IpAddr;
 use std::sync::OnceLock;
@@ -51,7 +52,7 @@ pub(super) struct Matcher {
     /// Host ranges; `blocks` has the address blocks of BMCs. Unlike a plain name, a range or block
     /// is not an error if it covers names or addresses that no node has.
     ranges: Vec<HostRange>,
-    blocks: Vec<Block>,
+    blocks: Vec<IpNet>,
     /// The names with `*` that are also matched against node UUIDs; computed when the first node is
     /// matched.
     of_uuids: OnceLock<Vec<String>>,
@@ -335,7 +336,7 @@ impl Matcher {
         let mark = MachineIdent::parse(name);
         if name.is_empty() {
             return Err("a list of names has an empty one".to_owned());
-        } else if let Some(block) = Block::parse(name) {
+        } else if let Ok(block) = name.parse() {
             self.blocks.push(block);
         } else if mark.is_none()
             && let Some(range) = HostRange::parse(name)?
@@ -357,7 +358,7 @@ impl Matcher {
 
     fn has_block_of(&self, node: &NodeRecord) -> bool {
         let address = || bmc_target(node).ok()?.ip();
-        let is_in_block = |address| self.blocks.iter().any(|block| block.contains(address));
+        let is_in_block = |address| self.blocks.iter().any(|block| block.contains(&address));
         !self.blocks.is_empty() && address().is_some_and(is_in_block)
     }
 

@@ -10,9 +10,10 @@ use baton_model::nic::{self, NAMED_MAC, NO_PORT};
 use baton_model::node::record::NodeRecord;
 use baton_model::rollout::Deployment;
 use baton_model::state::ClusterState;
+use ipnet::IpNet;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 
 /// What the operator has asked for.
 pub(super) enum Network {
@@ -147,7 +148,7 @@ impl Network {
         let data = self.for_cloud_init();
         let mut all = networks(&data).to_vec();
         all.retain(|network| !base_of(&data, network).0.is_null());
-        let ip = self.address().map(|address| address.ip);
+        let ip = self.address().map(|address| address.cidr.addr());
         let is_static = |one: &&Value| ip.is_some() && address_of(one).map(|found| found.0) == ip;
         let Some(network) = all.iter().find(is_static).or(all.first()) else {
             let (port, address) = match self {
@@ -237,8 +238,8 @@ struct StaticAddress {
 
 /// A checked static address.
 pub(super) struct Address {
-    pub(super) ip: IpAddr,
-    pub(super) prefix: u32,
+    /// The address with its prefix length.
+    pub(super) cidr: IpNet,
     pub(super) gateway: Option<IpAddr>,
     nameservers: Vec<IpAddr>,
     /// Unless the operator has named it, the conductor replaces it when the agent runs.
@@ -250,13 +251,16 @@ impl Address {
     fn read(value: Value, macs: &[String], port: Option<String>) -> Result<Self, String> {
         let given: StaticAddress =
             serde_json::from_value(value).map_err(|error| error.to_string())?;
-        let parsed = given.address.split_once('/').and_then(|(ip, prefix)| {
-            let (ip, prefix): (IpAddr, u32) = (ip.parse().ok()?, prefix.parse().ok()?);
-            let bits = if ip.is_ipv4() { 32 } else { 128 };
-            (1..=bits).contains(&prefix).then_some((ip, prefix))
-        });
-        let (ip, prefix) = parsed.ok_or("`address` must look like 192.0.2.101/24")?;
-        if given.gateway.is_some_and(|to| to.is_ipv4() != ip.is_ipv4()) {
+        // The parser of `IpNet` would refuse a stored length such as `024`.
+        let parts = given.address.split_once('/');
+        let cidr =
+            parts.and_then(|(ip, prefix)| IpNet::new(ip.parse().ok()?, prefix.parse().ok()?).ok());
+        let cidr = cidr.filter(|cidr| cidr.prefix_len() > 0);
+        let cidr = cidr.ok_or("`address` must look like 192.0.2.101/24")?;
+        if given
+            .gateway
+            .is_some_and(|to| to.is_ipv4() != cidr.addr().is_ipv4())
+        {
             return Err("`gateway` and `address` are of different IP versions".to_owned());
         }
         if given.vlan.is_some_and(|id| id > 4094) {
@@ -268,8 +272,7 @@ impl Address {
             return Err("`mac` is no port of the node".to_owned());
         }
         Ok(Self {
-            ip,
-            prefix,
+            cidr,
             gateway: given.gateway,
             nameservers: given.nameservers,
             mac: mac.or(port).unwrap_or_default(),
@@ -278,19 +281,18 @@ impl Address {
     }
 
     fn family(&self) -> &'static str {
-        if self.ip.is_ipv4() { "ipv4" } else { "ipv6" }
+        if self.cidr.addr().is_ipv4() {
+            "ipv4"
+        } else {
+            "ipv6"
+        }
     }
 
     /// Adds the address to the first link of this `kind` in `network_data.json`, or to its VLAN.
     fn add_to(&self, mut data: Value, kind: &str) -> Value {
-        let (netmask, any): (IpAddr, &str) = if self.ip.is_ipv4() {
-            let mask = Ipv4Addr::from_bits(u32::MAX << (32 - self.prefix));
-            (mask.into(), "0.0.0.0")
-        } else {
-            let mask = Ipv6Addr::from_bits(u128::MAX << (128 - self.prefix));
-            (mask.into(), "::")
-        };
-        let is_own = |one: &Value| address_of(one).is_some_and(|(ip, _)| ip == self.ip);
+        let (own, netmask) = (self.cidr.addr(), self.cidr.netmask());
+        let any = if own.is_ipv4() { "0.0.0.0" } else { "::" };
+        let is_own = |one: &Value| address_of(one).is_some_and(|(ip, _)| ip == own);
         if networks(&data).iter().any(is_own) {
             return data;
         }
@@ -323,7 +325,7 @@ impl Address {
         };
         let route = |gateway| json!({"network": any, "netmask": any, "gateway": gateway});
         list(&mut data, "networks").push(json!({
-            "id": "static", "type": self.family(), "link": target, "ip_address": self.ip,
+            "id": "static", "type": self.family(), "link": target, "ip_address": own,
             "netmask": netmask, "routes": Vec::from_iter(self.gateway.map(route)),
         }));
         let service = |address| json!({"type": "dns", "address": address});
@@ -334,20 +336,18 @@ impl Address {
 
     /// Returns the profile for NetworkManager, which Fedora CoreOS uses.
     pub(super) fn for_network_manager(&self) -> String {
-        let Self {
-            ip, prefix, mac, ..
-        } = self;
+        let Self { cidr, mac, .. } = self;
         let kind = match self.vlan {
             Some(id) => format!("type=vlan\ninterface-name=vlan{id}\n[vlan]\nid={id}"),
             None => "type=ethernet".to_owned(),
         };
         let gateway = self.gateway.map(|to| format!(",{to}")).unwrap_or_default();
         let servers = self.nameservers.iter();
-        let servers = servers.filter(|server| server.is_ipv4() == ip.is_ipv4());
+        let servers = servers.filter(|server| server.is_ipv4() == cidr.addr().is_ipv4());
         let servers: String = servers.map(|server| format!("{server};")).collect();
         format!(
             "[connection]\nid=baton\n{kind}\n[ethernet]\nmac-address={mac}\n\
-             [{}]\nmethod=manual\naddress1={ip}/{prefix}{gateway}\ndns={servers}\n",
+             [{}]\nmethod=manual\naddress1={cidr}{gateway}\ndns={servers}\n",
             self.family()
         )
     }
@@ -355,7 +355,7 @@ impl Address {
     /// Returns the names and contents of the files for systemd-networkd, which Flatcar uses.
     pub(super) fn for_networkd(&self) -> Vec<(&'static str, String)> {
         let card = format!("[Match]\nMACAddress={}\nType=ether\n[Network]\n", self.mac);
-        let mut addresses = format!("Address={}/{}\n", self.ip, self.prefix);
+        let mut addresses = format!("Address={}\n", self.cidr);
         addresses.extend(self.gateway.map(|to| format!("Gateway={to}\n")));
         addresses.extend(self.nameservers.iter().map(|ip| format!("DNS={ip}\n")));
         let Some(id) = self.vlan else {

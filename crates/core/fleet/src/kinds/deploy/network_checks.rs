@@ -4,7 +4,6 @@ use super::finding::Finding;
 use super::links::{self, link};
 use super::network::{Address, Network, network_data};
 use super::port_group;
-use baton_model::inspection::subnet::is_in;
 use baton_model::nic::{self, NAMED_MAC, NO_PORT};
 use baton_model::node::record::NodeRecord;
 use baton_model::rollout::Deployment;
@@ -82,21 +81,17 @@ pub(super) fn findings(
 }
 
 fn doubt_of_address(address: &Address) -> Option<&'static str> {
-    let Address { ip, prefix, .. } = *address;
-    if let IpAddr::V4(ip) = ip
-        && prefix < 31
-    {
-        let hosts = u32::MAX >> prefix;
-        if [0, hosts].contains(&(ip.to_bits() & hosts)) {
-            return Some(
-                "the static address is the first or last of its subnet, which no host may have",
-            );
-        }
+    let cidr = address.cidr;
+    let (ip, prefix) = (cidr.addr(), cidr.prefix_len());
+    if ip.is_ipv4() && prefix < 31 && [cidr.network(), cidr.broadcast()].contains(&ip) {
+        return Some(
+            "the static address is the first or last of its subnet, which no host may have",
+        );
     }
     let is_on_link = |gateway: IpAddr| match gateway {
         IpAddr::V4(v4) if v4.is_link_local() || prefix == 32 => true,
         IpAddr::V6(v6) if v6.is_unicast_link_local() || prefix == 128 => true,
-        _ => is_in(&gateway.to_string(), &format!("{ip}/{prefix}")) == Ok(true),
+        _ => cidr.contains(&gateway),
     };
     match address.gateway {
         None => {

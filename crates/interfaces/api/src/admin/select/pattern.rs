@@ -1,8 +1,6 @@
 //! Patterns in selectors: `*` is any text, and `[01-40,45]` is one of these numbers, as in the
 //! host lists of Slurm and ClusterShell.
 
-use std::net::IpAddr;
-
 /// Digits of a number in a range; more would not fit into 64 bits.
 const DIGITS_MAX: usize = 18;
 
@@ -139,34 +137,6 @@ pub(super) fn split_list(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// An address block in CIDR notation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Block {
-    address: IpAddr,
-    prefix: u32,
-}
-
-impl Block {
-    pub(super) fn parse(word: &str) -> Option<Self> {
-        let (address, prefix) = word.split_once('/')?;
-        let (address, prefix) = (address.parse().ok()?, prefix.parse().ok()?);
-        (prefix <= bits(address).1).then_some(Self { address, prefix })
-    }
-
-    pub(super) fn contains(self, address: IpAddr) -> bool {
-        let ((own, width), (other, other_width)) = (bits(self.address), bits(address));
-        width == other_width && (own ^ other).checked_shr(width - self.prefix).unwrap_or(0) == 0
-    }
-}
-
-/// An address as a number, and how many bits it has.
-fn bits(address: IpAddr) -> (u128, u32) {
-    match address {
-        IpAddr::V4(address) => (address.to_bits().into(), 32),
-        IpAddr::V6(address) => (address.to_bits(), 128),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::glob_matches;
@@ -206,15 +176,6 @@ mod tests {
                 (*first..=first + more).any(|n| glob_matches(&format!("{before}{n:0width$}{after}"), &text))
             });
             prop_assert_eq!(matches(&pattern, &text), is_wanted, "{}", pattern);
-        }
-
-        #[test]
-        fn a_block_contains_the_addresses_with_its_prefix(own: u32, flipped in 0..32_u32, prefix in 0..=32_u32) {
-            let address = |bits: u32| IpAddr::from(bits.to_be_bytes());
-            let block = Block::parse(&format!("{}/{prefix}", address(own))).unwrap();
-            prop_assert!(block.contains(address(own)));
-            prop_assert_eq!(block.contains(address(own ^ (1 << (31 - flipped)))), flipped >= prefix);
-            prop_assert!(!block.contains(IpAddr::from(u128::from(own).to_be_bytes())));
         }
     }
 }

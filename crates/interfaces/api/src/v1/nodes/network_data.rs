@@ -8,7 +8,7 @@
 use crate::http::call::Call;
 use crate::resource::form::{Form, is_mac, list, show, wrong_type};
 use serde_json::Value;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv6Addr};
 
 /// What a value must be.
 #[derive(Clone, Copy)]
@@ -50,11 +50,8 @@ const V6: Schema = Scalar("an IPv6 address", |value| {
     address(value).is_some_and(|ip| ip.is_ipv6())
 });
 const V4_MASK: Schema = Scalar("an IPv4 netmask such as 255.255.255.0", |value| {
-    let mask = value
-        .as_str()
-        .and_then(|text| text.parse().ok())
-        .map(Ipv4Addr::to_bits);
-    mask.is_some_and(|bits| bits.leading_ones() == bits.count_ones())
+    let mask = value.as_str().and_then(|text| text.parse().ok());
+    mask.is_some_and(|mask| ipnet::ipv4_mask_to_prefix(mask).is_ok())
 });
 /// A network or a netmask.
 const V6_PLAIN: Schema = Scalar("an IPv6 address without a prefix length", |value| {
@@ -307,7 +304,7 @@ mod tests {
             for (pointer, is_v4) in [("/networks/0/ip_address", true), ("/networks/1/ip_address", false)] {
                 prop_assert_eq!(check_with(pointer, json!(ip)).is_ok(), ip.is_ipv4() == is_v4);
             }
-            let mask = Ipv4Addr::from_bits(u32::MAX.checked_shl(32 - length).unwrap_or(0));
+            let mask = std::net::Ipv4Addr::from_bits(u32::MAX.checked_shl(32 - length).unwrap_or(0));
             prop_assert_eq!(check_with("/networks/0/netmask", json!(mask)), Ok(()));
         }
     }
