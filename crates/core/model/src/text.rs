@@ -20,12 +20,13 @@ pub struct NotText {
 /// The file has another encoding, or is not text.
 pub fn decode(file: &[u8]) -> Result<Cow<'_, str>, NotText> {
     let (text, _, is_malformed) = UTF_8.decode(file);
+    let malformed = is_malformed.then(|| text.find(char::REPLACEMENT_CHARACTER));
     // UTF-16 without a mark can be valid UTF-8, with a NUL beside each ASCII character.
-    let is_wrong = |found| found == '\0' || is_malformed && found == char::REPLACEMENT_CHARACTER;
-    let Some((before, _)) = text.split_once(is_wrong) else {
+    let Some(at) = text.find('\0').into_iter().chain(malformed.flatten()).min() else {
         return Ok(text);
     };
-    let line = before.replace("\r\n", "\n").split(['\n', '\r']).count();
+    let before = &text[..at];
+    let line = 1 + before.matches(['\n', '\r']).count() - before.matches("\r\n").count();
     Err(NotText { line })
 }
 
@@ -34,23 +35,6 @@ pub fn decode(file: &[u8]) -> Result<Cow<'_, str>, NotText> {
 #[must_use]
 pub fn decode_lossy(bytes: &[u8]) -> Cow<'_, str> {
     UTF_8.decode(bytes).0
-}
-
-/// Removes a byte order mark, and converts the text to UTF-8 if the mark says UTF-16. Editors on
-/// Windows write UTF-8 with a mark, and PowerShell writes UTF-16. Bytes without a mark are returned
-/// unchecked. Returns `None` for invalid UTF-16.
-#[must_use]
-pub fn without_byte_order_mark(bytes: &[u8]) -> Option<Cow<'_, [u8]>> {
-    let (unit, rest): (fn([u8; 2]) -> u16, _) = match bytes {
-        [0xef, 0xbb, 0xbf, rest @ ..] => return Some(rest.into()),
-        [0xff, 0xfe, rest @ ..] => (u16::from_le_bytes, rest),
-        [0xfe, 0xff, rest @ ..] => (u16::from_be_bytes, rest),
-        _ => return Some(bytes.into()),
-    };
-    let (pairs, odd) = rest.as_chunks::<2>();
-    let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
-    let text = text.ok().filter(|_| odd.is_empty())?;
-    Some(text.into_bytes().into())
 }
 
 /// Whether a terminal simply displays this character. Other characters can start a control

@@ -400,4 +400,15 @@ mod tests {
         assert!(read(&[b'a'; 40_000]).unwrap_err().contains("32 KiB"));
         assert_eq!(read(b"\xff\xfes\0s\0h\0").unwrap(), "ssh");
     }
+
+    #[test]
+    fn only_the_comment_of_a_key_can_have_another_encoding() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, b"#cloud-config\npassword: caf\xe9\n").unwrap();
+        let error = read_user_data(file.path()).unwrap_err().to_string();
+        assert!(error.contains("line 2 is not text in UTF-8") && !error.contains("password"));
+        assert!(read_keys(file.path()).is_ok());
+        std::fs::write(&file, "\u{feff}password: café").unwrap();
+        assert_eq!(read_user_data(file.path()).unwrap(), "password: café");
+    }
 }

@@ -6,7 +6,7 @@ use super::query::too_complex;
 use axum::body::Body;
 use axum::http::StatusCode;
 use baton_model::json::{Size, VALUE_BYTES, VALUES_MAX};
-use baton_model::text::without_byte_order_mark;
+use baton_model::text::decode;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::Body as _;
@@ -164,12 +164,14 @@ fn too_large(bytes_max: usize) -> ApiError {
     ApiError::guard(StatusCode::PAYLOAD_TOO_LARGE, text)
 }
 
-/// Decodes a body that starts with a byte order mark, as files made on Windows often do.
+/// Converts a body to UTF-8 without a byte order mark, because it can be a user's file.
 fn decoded(body: Bytes) -> Result<Bytes, ApiError> {
-    match without_byte_order_mark(&body) {
-        Some(Cow::Borrowed(text)) => Ok(body.slice_ref(text)),
-        Some(Cow::Owned(text)) => Ok(text.into()),
-        None => Err(ApiError::bad("The request body is not valid UTF-16.")),
+    match decode(&body) {
+        Ok(Cow::Borrowed(text)) => Ok(body.slice_ref(text.as_bytes())),
+        Ok(Cow::Owned(text)) => Ok(text.into()),
+        Err(error) => Err(ApiError::bad(format!(
+            "The request body could not be read: {error}."
+        ))),
     }
 }
 
@@ -214,8 +216,14 @@ mod tests {
         ] {
             assert_eq!(decoded(body.into()).expect("valid"), text);
         }
-        for broken in [&b"\xff\xfea"[..], b"\xff\xfe\x00\xd8"] {
-            assert!(decoded(Bytes::from_static(broken)).is_err());
+        for broken in [
+            &b"\xff\xfea"[..],
+            b"\xff\xfe\x00\xd8",
+            b"\"K\xe4fig\"",
+            b"{\0}\0",
+        ] {
+            let error = decoded(Bytes::from_static(broken)).expect_err("no text");
+            assert_eq!(error.status, 400);
         }
         assert_eq!(decoded(Bytes::new()).expect("nothing"), "");
     }
