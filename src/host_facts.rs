@@ -12,6 +12,7 @@ use baton_api::RunningConfig;
 use baton_cluster::Cluster;
 use baton_config::{Config, Raw, Unapplied};
 use baton_model::port::cluster::{HostFacts, UnappliedFile};
+use baton_model::url::strip_scheme;
 use baton_setup::{OF_ONE_CONDUCTOR, sha256_of};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
@@ -171,7 +172,7 @@ fn agent(config: &Config, checksums: &mut Checksums) -> Option<u32> {
     let mut all = String::new();
     let urls = config.conductor.agent_urls();
     for url in urls.filter(|_| config.deploy.listen.is_some()) {
-        let Some(path) = url.strip_prefix("file://").map(Path::new) else {
+        let Some(path) = strip_scheme(url, "file").map(Path::new) else {
             all += url;
             continue;
         };

@@ -15,6 +15,7 @@ use crate::work::{Action, ActionResponse, Next, files};
 use baton_model::machine::{Call, CallResponse, Findings, FirmwareInventory, Job, ProvisionCall};
 use baton_model::node::bios::findings;
 use baton_model::node::jobs::{Jobs, PlannedJob, Stage, Update, Versions};
+use baton_model::url::Url;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -211,10 +212,8 @@ fn check_update(update: &Update) -> Result<(), String> {
         matches!(text.len(), 40 | 64 | 128) && text.bytes().all(|byte| byte.is_ascii_hexdigit())
     };
     let is_component = |name: &str| matches!(name, "bios" | "bmc") || name.starts_with("nic:");
-    if !matches!(
-        update.source.url.split_once("://"),
-        Some(("http" | "https" | "file", _))
-    ) {
+    let url = Url::split(&update.source.url);
+    if !url.is_web() && !url.has_scheme("file") {
         Err("needs a url that begins with http://, https:// or file://.".to_owned())
     } else if !update.source.checksum.as_deref().is_none_or(is_checksum) {
         Err("needs a SHA-1, SHA-256 or SHA-512 checksum.".to_owned())
