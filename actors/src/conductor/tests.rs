@@ -639,12 +639,12 @@ async fn a_login_refused_to_one_conductor_is_not_tried_by_the_next_without_a_rea
         );
         assert_eq!(refused(&world), 2, "no further login");
 
-        // A user's power request causes one more login attempt. This is true even for `second`,
-        // which knows of the refused login only from the node record.
+        // The last login of the budget is reserved for new credentials, so a user's request causes
+        // none. That holds for `second` too, which knows of the refusals only from the node record.
         second.power(node, PowerRequest::Off).await.expect("taken");
         eventually(|| !world.record(node).is_locked()).await;
         tokio::time::sleep(Duration::from_secs(300)).await;
-        assert_eq!(refused(&world), 3);
+        assert_eq!(refused(&world), 2);
 
         // The operator corrects the credentials, on any conductor.
         let info = r#"{"ipmi_address": "10.0.0.1", "ipmi_password": "rotated"}"#;
@@ -663,7 +663,7 @@ async fn a_login_refused_to_one_conductor_is_not_tried_by_the_next_without_a_rea
             "{:?}",
             corrected.elapsed()
         );
-        assert_eq!(refused(&world), 3);
+        assert_eq!(refused(&world), 2);
     })
     .await;
 }
