@@ -155,7 +155,7 @@ nav:
           - docs/adr/0025-keep-the-lock-while-a-machine-waits.md
           - docs/adr/0026-check-each-token-with-itself.md
           - docs/adr/0027-write-each-value-for-the-oldest-version-that-can-read-it.md
-          - docs/adr/0028-former-names-stay.md
+          - docs/adr/0028-keep-what-the-last-manual-shows.md
           - docs/adr/0029-neutron-remembers-its-ports.md
           - docs/adr/0030-set-switch-ports-with-openconfig-over-restconf.md
           - docs/adr/0031-the-proposer-sends-notifications.md

@@ -54,8 +54,9 @@ pub struct DeployArgs {
     /// Ignition, give a configuration, which baton merges with its own Ignition configuration.
     #[arg(long, value_name = "FILE")]
     user_data: Option<PathBuf>,
-    /// Delete the existing RAID volumes, and create the volumes in each node's
-    /// `target_raid_config`, such as a mirror for the root disk.
+    /// Create the volumes in each node's `target_raid_config`, such as a mirror for the root disk.
+    /// That deletes the existing volumes. Without a cleaning, a machine that has the wanted
+    /// volumes keeps them.
     #[arg(long)]
     raid: bool,
     /// Wait up to this many minutes for each installed system to report its boot and its address. A
