@@ -171,7 +171,7 @@ with sync_playwright() as playwright:
     expect(deploy).to_be_hidden()
     expect(more).to_be_focused()
 
-    # The tab also runs the deployment for too many machines, and below feature level 4.
+    # The tab also runs the deployment for too many machines.
     def preview(changes: dict[str, object]) -> None:
         def change(route: Route) -> None:
             route.fulfill(json=route.fetch().json() | changes)
@@ -182,12 +182,10 @@ with sync_playwright() as playwright:
 
     preview({"matching": 20001})
     expect(question).to_contain_text("up to 20,000 machines. This deployment needs the tab")
-    page.get_by_role("button", name="Cancel").click()
-    preview({"as_of": None})
-    expect(question).to_contain_text("feature level 4. This deployment needs the tab")
     page.get_by_role("button", name="Erase and deploy").click()
     expect(question).to_be_visible()
     page.get_by_label("Overwrite 1 machine").check()
+    page.get_by_label("Wait up to").uncheck()
     assert "wait_minutes" not in erase_and_deploy()
     expect(panel).to_contain_text("1 of 1 deployed")
     assert ask("/v1/nodes/n2")["provision_updated_at"] != deployed_at

@@ -5,17 +5,14 @@ use crate::support::get;
 use serde_json::{Value, json};
 
 /// Lets the Ironic show an inventory, and a lease that came with the instance. With `is_old`, the
-/// conductor looks like version 0.4.0.
+/// conductor does not get them, as in an import by version 0.4.0.
 fn show_internal_parts(both: &Both, is_old: bool) {
     let source = both.ironic.dev.api(1);
     both.hook(move |port, line, _| {
-        let path = line.strip_prefix("GET ")?;
-        if is_old && path == "/admin/v1/members" {
-            return response(
-                200,
-                &json!({"feature_level": 4, "members": [{"feature_level": 4}]}),
-            );
+        if is_old && line.starts_with("PUT /admin/v1/import/nodes/") {
+            return response(200, &json!({"passwords_changed": null}));
         }
+        let path = line.strip_prefix("GET ")?;
         if port != source || !path.starts_with("/v1/nodes") {
             return None;
         }
@@ -43,10 +40,7 @@ fn an_imported_node_has_its_inventory_and_its_lease_ends_with_the_instance() {
         let inventory = || get(both.baton.dev.api(1), "/v1/nodes/one/inventory");
         if was_moved_earlier {
             show_internal_parts(&both, true);
-            assert!(
-                both.import(&["--move"], 0)
-                    .contains("repeat --move after the upgrade")
-            );
+            both.import(&["--move"], 0);
             assert_eq!(inventory(), None);
         }
         show_internal_parts(&both, false);
