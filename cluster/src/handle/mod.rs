@@ -278,7 +278,7 @@ impl Cluster {
     /// [`ProposeError::Unknown`] otherwise.
     pub async fn propose(&self, command: Command) -> Result<Reply, ProposeError> {
         // A new cluster, a restored backup and the data of an old release begin below the level
-        // that all commands assume. A majority suffices, because older members are refused.
+        // that all commands assume. It does not wait for all members, because one may be dead.
         if !level::is_supported(self.0.view.read().level()) {
             let raised = Box::pin(self.commit(Command::RaiseLevel(FLOOR))).await;
             // Whatever has become of that entry, `command` was not proposed.

@@ -191,7 +191,8 @@ features! {
     }
     // Since baton 0.9.0.
     9 => {
-        /// A node keeps the size of its system's software RAID after an undeployment.
+        /// A node keeps the size of its system's software RAID after an undeployment, and a
+        /// deployment can keep the RAID and write its root volume.
         SystemArrays,
     }
 }

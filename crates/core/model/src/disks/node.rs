@@ -115,11 +115,19 @@ impl NodeRecord {
         }
     }
 
-    /// Keeps the size of the system's array when the record of the system ends. `apply` runs this
-    /// code.
+    /// Keeps the size of the system's array when the record of the system ends, until the arrays
+    /// are created again. `apply` runs this code.
     pub(crate) fn follow_system_array(&mut self, old: &Self) {
-        if old.system_disk().is_some() && self.system_disk().is_none() {
-            self.edit_disks(|disks| disks.system_array_bytes = old.system_array_bytes());
+        let is_erased = self.last_erasure().is_some() && self.last_erasure() != old.last_erasure();
+        let bytes = if is_erased || self.raid_config != old.raid_config {
+            None
+        } else if self.system_disk().is_none() {
+            old.system_array_bytes()
+        } else {
+            return;
+        };
+        if bytes != self.disks.as_ref().and_then(|one| one.system_array_bytes) {
+            self.edit_disks(|disks| disks.system_array_bytes = bytes);
         }
     }
 

@@ -70,8 +70,8 @@ fn root_sizes(node: &NodeRecord, inventory: &Value) -> Vec<RangeInclusive<u64>> 
     rests.map(up_to).collect()
 }
 
-/// Returns the entry of an agent's inventory that is the root volume: the array with the size that
-/// `raid_config` gives it. Of several, that is the one which the last deployment has written.
+/// Returns the entry of an agent's inventory that is the root volume: the array with the size of
+/// the one that the last deployment has written, or else with the size that `raid_config` gives.
 ///
 /// # Errors
 /// Any choice could overwrite data.
@@ -85,10 +85,16 @@ pub fn find_root_volume<'a>(
     };
     let sizes = root_sizes(node, inventory);
     let mut found = with_size(&|size| sizes.iter().any(|range| range.contains(&size)));
-    // The last deployment can have missed the root volume, so its array counts only among these.
-    let written = node.system_array_bytes();
-    if found.iter().any(|array| array["size"].as_u64() == written) {
-        found.retain(|array| array["size"].as_u64() == written);
+    if let Some(written) = node.system_array_bytes() {
+        let former = with_size(&|size| size == written);
+        // Without `--raid`, a deployment can have written another volume of `raid_config`.
+        let has_missed_root = volumes(&node.raid_config).len() > 1
+            && !former.is_empty()
+            && !found.is_empty()
+            && !found.iter().any(|array| former.contains(array));
+        if !has_missed_root {
+            found = former;
+        }
     }
     match found[..] {
         [only] => Ok(only),
@@ -100,9 +106,29 @@ pub fn find_root_volume<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::disks::SystemDisk;
     use crate::json::Json;
     use NoRootVolume::{Missing, Several};
     use serde_json::json;
+
+    #[test]
+    fn the_size_of_the_array_outlasts_its_system_but_not_a_new_raid() {
+        let inventory = json!({"disks": [{"name": "/dev/md0", "size": 7}]});
+        let mut deployed = NodeRecord::default();
+        deployed.edit_disks(|disks| disks.system = SystemDisk::named(&inventory, "/dev/md0"));
+        let changed = |old: &NodeRecord, change: fn(&mut NodeRecord)| {
+            let mut new = old.clone();
+            change(&mut new);
+            new.follow_system_array(old);
+            new
+        };
+        let released = changed(&deployed, |node| node.edit_disks(|one| one.system = None));
+        assert_eq!(changed(&released, |_| {}).system_array_bytes(), Some(7));
+        let rebuilt = changed(&released, |node| {
+            node.raid_config = Json::parse(r#"{"logical_disks": []}"#).unwrap();
+        });
+        assert_eq!(rebuilt.system_array_bytes(), None);
+    }
 
     #[test]
     fn only_an_array_with_the_size_of_the_root_volume_is_chosen() {
@@ -123,7 +149,10 @@ mod tests {
             (&all(), Some(479_319), "md1:479319 md2:479319", Err(Several)),
             // The root mirror is gone.
             (&all(), None, "md127:7999871", Err(Missing)),
-            (&on_a, Some(479_319), "md127:7999319", Err(Missing)),
+            (&all(), Some(479_319), "md127:7999319", Err(Missing)),
+            (&on_a, None, "md127:7999319", Err(Missing)),
+            // Larger disks have replaced its members.
+            (&all(), Some(239_319), "md1:479319 md2:239319", Ok("md2")),
             (&on_a, None, "md126:7999319 md127:479319", Ok("md127")),
             (&fixed, None, "md0:377470 md1:101784", Ok("md1")),
             (&rest, None, "md0:377470 md1:101784", Ok("md0")),
