@@ -1,22 +1,54 @@
 //! Compares the disks that a ramdisk finds with those that the machine is known to have.
 
 use super::node::{is_skipped, skip_hints};
-use super::record::{DISKS_MAX, Disk, list};
+use super::record::{DISKS_MAX, Disk, is_array, list};
 use crate::hardware::root_device::choice::{Hints, matches};
 use crate::node::record::NodeRecord;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// The transports of disks that are no part of the machine, as `lsblk` names them.
-const ATTACHED: [&str; 8] = ["usb", "iscsi", "fc", "fcoe", "tcp", "rdma", "srp", "aoe"];
-/// The names of arrays, multipath devices and network block devices.
-const COMPOSED: [&str; 5] = [
-    "/dev/md",
-    "/dev/dm-",
-    "/dev/mapper/",
-    "/dev/nbd",
-    "/dev/rbd",
-];
+/// The transports of remote disks, as `lsblk` and the links in `/dev/disk/by-path` name them.
+const REMOTE_TRANSPORTS: [&str; 8] = ["iscsi", "fc", "fcoe", "zfcp", "tcp", "rdma", "srp", "aoe"];
+/// The names of network block devices, and of multipath devices, whose paths the agent hides.
+const REMOTE_NAMES: [&str; 4] = ["/dev/dm-", "/dev/mapper/", "/dev/nbd", "/dev/rbd"];
+
+/// How a block device belongs to a machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Attachment {
+    /// A disk in the machine, or a volume of its controller. NVMe over fabrics looks the same.
+    Local,
+    /// A USB device, which includes the virtual media of a BMC.
+    Removable,
+    /// A disk that other machines may see too, such as a LUN.
+    Remote,
+    /// A RAID that Linux runs on other disks of the inventory.
+    Array,
+}
+
+impl Attachment {
+    /// Classifies an entry of the agent's inventory. Agents before 11.2 report no transport, but
+    /// all report the path.
+    #[must_use]
+    pub fn of(entry: &Value) -> Self {
+        let text = |key: &str| entry[key].as_str().unwrap_or_default();
+        let link = text("by_path").rsplit('/').next().unwrap_or_default();
+        let words = match text("tran") {
+            "" => Vec::from_iter(link.split('-')),
+            transport => vec![transport],
+        };
+        if is_array(text("name")) {
+            Self::Array
+        } else if REMOTE_NAMES.iter().any(|one| text("name").starts_with(one))
+            || words.iter().any(|word| REMOTE_TRANSPORTS.contains(word))
+        {
+            Self::Remote
+        } else if words.iter().any(|word| word.starts_with("usb")) {
+            Self::Removable
+        } else {
+            Self::Local
+        }
+    }
+}
 
 pub(super) fn entries(inventory: &Value) -> impl Iterator<Item = &Value> {
     let all = inventory["disks"].as_array().into_iter().flatten();
@@ -30,8 +62,7 @@ pub(super) fn own(inventory: &Value) -> impl Iterator<Item = &Value> {
         let text = |key: &str| entry[key].as_str().unwrap_or_default().to_owned();
         let identity = ["wwn_with_extension", "wwn", "serial"].map(text);
         text("name").starts_with("/dev/")
-            && !COMPOSED.iter().any(|kind| text("name").starts_with(kind))
-            && !ATTACHED.contains(&text("tran").as_str())
+            && Attachment::of(entry) == Attachment::Local
             && (identity.iter().all(String::is_empty) || seen.insert(identity))
     })
 }

@@ -13,7 +13,7 @@ mod system;
 #[cfg(test)]
 mod tests;
 
-pub use count::{Missing, counted, missing};
+pub use count::{Attachment, Missing, counted, missing};
 pub use effect::Effect;
 pub use record::{AgentErasure, Disk, DiskRecord, ERASE_STEP, ErasureRecord, Fate, SystemDisk};
 pub use root_volume::{APPLY_RAID, NoRootVolume, ROOT_VOLUME, arrays, find_root_volume};

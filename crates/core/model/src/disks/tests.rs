@@ -139,6 +139,27 @@ fn only_a_disk_that_is_gone_without_an_explanation_fails_an_erasure() {
 }
 
 #[test]
+fn the_path_shows_the_attachment_if_the_agent_reports_no_transport() {
+    use Attachment::{Array, Local, Remote, Removable};
+    for (name, transport, link, expected) in [
+        ("sda", "", "pci-0000:00:17.0-ata-1", Local),
+        ("sda", "", "pci-0000:3b:00.0-sas-phy0-lun-0", Local),
+        ("vda", "", "", Local),
+        ("sda", "usb", "", Removable),
+        ("sda", "", "pci-0000:00:14.0-usb-0:1:1.0-scsi-0", Removable),
+        ("sda", "", "pci-0000:00:14.0-usbv3-0:1:1.0", Removable),
+        ("sda", "fc", "", Remote),
+        ("sda", "", "pci-0000:5e:00.0-fc-0x5006-lun-1", Remote),
+        ("sda", "", "ip-192.0.2.1:3260-iscsi-iqn.a-usb-lun-0", Remote),
+        ("dm-0", "", "", Remote),
+        ("md127", "", "", Array),
+    ] {
+        let entry = json!({"name": format!("/dev/{name}"), "tran": transport, "by_path": format!("/dev/disk/by-path/{link}")});
+        assert_eq!(Attachment::of(&entry), expected, "{entry}");
+    }
+}
+
+#[test]
 fn a_machine_that_has_run_a_system_has_a_disk() {
     let mut node = NodeRecord::default();
     node.edit_disks(|disks| disks.has_run_system = true);
