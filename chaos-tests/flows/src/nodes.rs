@@ -35,6 +35,8 @@ pub fn redfish(id: NodeId, address: &str, state: State) -> NodeRecord {
         "redfish_address": format!("https://{address}"), "redfish_username": "a", "redfish_password": "b",
         "ipmi_address": address,
     }));
+    // `--keep-data` takes only a machine whose disk it can identify.
+    node.properties = object(&json!({"root_device": {"serial": "ROOT"}}));
     node.provision_state = state;
     let has_instance = state != State::Manageable && state != State::Enroll;
     node.instance_uuid = has_instance.then_some(id.0);

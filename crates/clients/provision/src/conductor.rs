@@ -7,6 +7,7 @@
 mod booted_machine;
 mod connect;
 mod dhcp_hosts;
+mod disk_plan;
 mod document;
 mod erasure;
 mod file_requests;
@@ -18,7 +19,6 @@ mod networks;
 mod ramdisks;
 mod records;
 mod steps;
-mod system_disk;
 mod volumes;
 
 use crate::agent::{Agent, AgentClient, AgentOptions, Command, CommandReport, CommandState};

@@ -10,6 +10,9 @@ pub(crate) static IMAGES: FileCalls = FileCalls(Semaphore::const_new(64));
 /// For the logs of deploy agents. One at a time, because each write also removes the oldest files.
 pub(crate) static AGENT_LOGS: FileCalls = FileCalls(Semaphore::const_new(1));
 
+/// For the stored inspections of other nodes. Each call reads many, so a few threads are enough.
+pub(crate) static INSPECTIONS: FileCalls = FileCalls(Semaphore::const_new(4));
+
 pub(crate) struct FileCalls(Semaphore);
 
 impl FileCalls {

@@ -13,6 +13,7 @@ use crate::kinds::retire::{Retire, dropped_protections};
 use baton_admin_types::FailureCause;
 use baton_model::hardware::Provided;
 use baton_model::ids::WallMs;
+use baton_model::nic::stored_inventory;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::verdict::{self, Initiator, decide};
 use baton_model::state::ClusterState;
@@ -79,6 +80,7 @@ impl Action {
     #[must_use]
     pub fn effects(
         self,
+        state: &ClusterState,
         nodes: &[Arc<NodeRecord>],
         provided: Provided,
         keeps_data: bool,
@@ -95,7 +97,12 @@ impl Action {
         };
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         for node in nodes {
-            if let Some(cause) = effect(node) {
+            if let Some(mut cause) = effect(node) {
+                if self != Self::Remove {
+                    let inspected = stored_inventory(state, node.id).unwrap_or_default();
+                    let node = node.with_expected_remote_disks(state, &inspected);
+                    cause = deploy::with_kept_disks(&cause, &node);
+                }
                 groups.entry(cause).or_default().push(node.label());
             }
         }

@@ -606,7 +606,11 @@ impl Entry<'_> {
             NodeChange::KnownDisks(known) => record.edit_disks(|disks| disks.known = known),
             NodeChange::SystemDisk(disk) => {
                 record.edit_disks(|disks| disks.system = disk.map(|disk| *disk));
+                if self.state.has(Feature::DiskPlans) {
+                    record.note_system_hints();
+                }
             }
+            NodeChange::RemoteDisks(remote) => record.set_remote_disks(remote),
             NodeChange::Erased(erasure) => record.store_erasure(*erasure, self.at),
             NodeChange::RanAfterReboot(reboot) => {
                 record.cleared_reboot = reboot.max(record.cleared_reboot);
@@ -790,6 +794,9 @@ impl Entry<'_> {
             }
             if self.state.has(Feature::SystemArrays) {
                 record.follow_system_array(old);
+            }
+            if self.state.has(Feature::DiskPlans) {
+                record.follow_instances(old);
             }
             protections::update_hold(old, &mut record);
             protections::forget_identity(self.state, old, &mut record);

@@ -548,6 +548,9 @@ pub enum NodeChange {
     /// Set the disk that has the system.
     #[serde(serialize_with = "Since::<8>::variant")]
     SystemDisk(Option<Box<crate::disks::SystemDisk>>),
+    /// Set the machine's remote disks.
+    #[serde(serialize_with = "Since::<9>::variant")]
+    RemoteDisks(Box<[crate::disks::RemoteDisk]>),
 }
 
 impl NodeChange {

@@ -194,6 +194,9 @@ features! {
         /// A node keeps the size of its system's software RAID after an undeployment, and a
         /// deployment can keep the RAID and write its root volume.
         SystemArrays,
+        /// A node stores its remote disks, the hints with which its system was written, and whether
+        /// it has had an instance.
+        DiskPlans,
     }
 }
 

@@ -33,10 +33,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("openstack/src/neutron.rs", "mac address"),
     ("provision/src/agent/", "agent is busy"),
     ("provision/src/conductor/", "failure.details"),
-    (
-        "provision/src/conductor/system_disk.rs",
-        "written to device",
-    ),
+    ("provision/src/conductor/disk_plan.rs", "written to device"),
     // The first line of a file.
     ("", "== FORMAT"),
 ];

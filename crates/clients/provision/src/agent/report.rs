@@ -166,6 +166,7 @@ impl CommandReport {
             steps,
             version,
             port: None,
+            remote_disks: None,
             inventory: Json::EMPTY,
         })
     }

@@ -2,7 +2,7 @@
 //! that it has received, which shows the steps that it has started. baton reads that list first, so
 //! no step runs twice, even if another conductor takes over the node.
 
-use super::{Inner, agent, erasure, system_disk};
+use super::{Inner, agent, erasure};
 use crate::agent::{
     Agent, Command, CommandFailure, CommandReport, CommandState, InstallContainer, NodeDocument,
     WriteImage,
@@ -11,7 +11,7 @@ use crate::image::{AgentImage, Image, ImageError, ImageRequest};
 use crate::serve::{Files, Item};
 use baton_config::sections::CollectLogs;
 use baton_model::authority::authors;
-use baton_model::disks::ERASE_STEP;
+use baton_model::disks::{CONFIG_DRIVE_BYTES, ERASE_STEP, Work};
 use baton_model::hardware::{DeployInterface, PowerDriver};
 use baton_model::json::Json;
 use baton_model::large::Unreadable;
@@ -230,18 +230,16 @@ impl Inner {
         flow: Flow,
     ) -> Result<AgentSteps, ProvisionError> {
         let agent = agent(node)?;
-        let (needs_port, mut found) = (needs_port(node, flow), None);
+        let needs_port = needs_port(node, flow);
         // This comes first, because `StepDecision` expects the list to be the last command. A
         // virtual medium has the token of its node, and cannot boot another machine.
         let needs_check = needs_port || BootMethod::of(node) != Some(BootMethod::Media);
-        let needs_disks = flow == Flow::Deploy || flow == Flow::Clean && node.disks.is_some();
-        if needs_check || needs_disks {
-            found = self.inventory(node, &agent).await;
-        }
+        let found = self.inventory(node, &agent).await;
         if let Some(found) = found.as_ref().filter(|_| needs_check) {
             self.check_machine(node, found).await?;
         }
         let inventory = found.as_ref().map_or(Json::EMPTY, erasure::excerpt);
+        let remote_disks = self.remote_disks(node, &inventory).await;
         let port = needs_port.then(|| {
             let inventory = found.map_or(Value::Null, |found| found.document.to_map().into());
             nic::for_system(&self.records.state.copy(), node, &inventory, &agent.url)
@@ -255,6 +253,7 @@ impl Inner {
         let steps = report.steps(flow).map(|steps| AgentSteps {
             port,
             inventory,
+            remote_disks,
             ..steps
         });
         steps.ok_or_else(|| ProvisionError::transient("the deploy agent sent no list of steps"))
@@ -300,12 +299,9 @@ impl Inner {
             StepDecision::List => return self.list(node, flow).await.map(CallResponse::Steps),
             StepDecision::Begin => {
                 let mut document = self.records.document(node);
-                if flow == Flow::Deploy
-                    && let Some(target) = system_disk::Target::of(node)
-                {
-                    self.name_disk(target, node, &agent, &commands, &mut document)
-                        .await?;
-                }
+                let work = (flow, self.disk_work(node, flow, &name).await?);
+                self.plan_disks(node, work, &agent, &commands, &mut document)
+                    .await?;
                 let is_last = is_last_try(&commands, number);
                 let step = match (&*name, &node.interfaces.deploy) {
                     (WRITE_IMAGE, deploy) if *deploy != DeployInterface::CustomAgent => {
@@ -431,6 +427,31 @@ impl Inner {
             Err(ImageError::Container { .. }) if detects_bootc => Ok(None),
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Returns what the flow writes. It has the size of the image if the next `step` or an erasure
+    /// would destroy the former system for it.
+    async fn disk_work(
+        &self,
+        node: &NodeRecord,
+        flow: Flow,
+        step: &str,
+    ) -> Result<Work, ProvisionError> {
+        let mut work = Work::of(node, flow);
+        let writes_image = matches!(
+            node.interfaces.deploy,
+            DeployInterface::Direct | DeployInterface::Autodetect
+        );
+        if writes_image
+            && (work.erases_first || (flow, step) == (Flow::Deploy, WRITE_IMAGE))
+            && let Some(DiskImage::Served(image)) = Box::pin(self.find_image(node)).await?
+        {
+            let image = Box::pin(self.images_for(node.id).complete(image)).await?;
+            let has_drive = node.instance_info.summary_map().contains_key("configdrive");
+            let drive_bytes = if has_drive { CONFIG_DRIVE_BYTES } else { 0 };
+            work.needed_bytes = Some(image.bytes().saturating_add(drive_bytes));
+        }
+        Ok(work)
     }
 
     /// Returns the arguments of the step `deploy.write_image`, once the image is ready; `None` like

@@ -4,7 +4,7 @@
 //! step does.
 
 use super::early_end::aborted;
-use super::steps::{self, AnyStep, Outcome, RamdiskRole, StepResult, StepRun, erasure};
+use super::steps::{self, AnyStep, Outcome, RamdiskRole, StepResult, StepRun, disk_plan, erasure};
 use super::{
     Action, ActionResponse, CommandFailure, LockEntry, Next, NodeView, Remedy, Rules, WorkKind,
     agent, by,
@@ -264,12 +264,12 @@ impl FlowWork {
                 erasure::warning(view, &list, &found.inventory)
                     .or_else(|| erasure::count_before_deletion(view, &list, found))
             }
-            Flow::Deploy => {
-                let done = progress.index().unwrap_or_default();
-                list = steps::root_volume::without_raid_step(list, done, &found.inventory);
-                erasure::remember(view, &found.inventory)
-            }
+            Flow::Deploy => erasure::remember(view, &found.inventory),
             Flow::Service => None,
+        };
+        let of_plan = match disk_plan::fit(node, self.flow, &mut progress, &mut list, found) {
+            Ok(changes) => changes,
+            Err(reason) => return Next::Fail(reason),
         };
         let to_do = list.get(progress.index().unwrap_or_default()..);
         let to_do = to_do.unwrap_or_default();
@@ -293,7 +293,7 @@ impl FlowWork {
                 step: Json::from_map(step),
             });
         let mut changes = progress.list(list);
-        changes.extend(shown.into_iter().chain(of_disks));
+        changes.extend(shown.into_iter().chain(of_disks).chain(of_plan));
         // An agent that was booted again may have written the config drive already.
         if self.flow == Flow::Deploy && node.system.is_none() && node.has_marked_drive() {
             let system = InstalledSystem {
@@ -357,6 +357,9 @@ impl WorkKind for FlowWork {
         }
         let (mut changes, mut is_long) = (left_over, false);
         if let Some((verb, arguments)) = &self.requested {
+            if !is_unhold {
+                changes.extend(disk_plan::note_next_image(&mut node, arguments));
+            }
             let (limits, arguments) = (&view.context.settings.limits, arguments.to_map());
             let limited = match verb {
                 Verb::Deploy | Verb::Rebuild => {

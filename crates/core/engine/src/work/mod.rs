@@ -191,7 +191,9 @@ fn in_state(state: ProvisionState, requested: Option<(Verb, &Json)>) -> Option<A
         ProvisionState::Verifying => Arc::new(verify::Verify),
         ProvisionState::Adopting => Arc::new(adopt::Adopt),
         ProvisionState::Inspecting | ProvisionState::InspectWait => Arc::new(inspect::Inspect),
-        ProvisionState::Deleting => Arc::new(tear_down::TearDown),
+        ProvisionState::Deleting => Arc::new(tear_down::TearDown {
+            arguments: requested.map(|(_, arguments)| arguments.clone()),
+        }),
         ProvisionState::Rescuing | ProvisionState::RescueWait => Arc::new(rescue::Rescue::new(
             requested.map(|(_, arguments)| arguments),
         )),

@@ -1,6 +1,7 @@
 //! Undeployment, which takes a node from `deleting` to `cleaning`. It powers the machine off and
 //! removes the instance from the node record.
 
+use super::steps::disk_plan::note_next_image;
 use super::{
     Action, ActionResponse, CommandFailure, LockEntry, Next, NodeView, Remedy, Rules, WorkKind,
     agent, by,
@@ -20,7 +21,10 @@ use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::end_lease;
 
 #[derive(Debug)]
-pub(super) struct TearDown;
+pub(super) struct TearDown {
+    /// Those of the request; `None` if the work is resumed from the node record.
+    pub(super) arguments: Option<Json>,
+}
 
 /// Removes the instance from the record. Cleaning follows under the same lock.
 fn forget_instance(view: NodeView<'_>, state: Option<PowerState>) -> Next {
@@ -83,7 +87,10 @@ impl WorkKind for TearDown {
         // cannot reach the next tenant's machine.
         let console = console::is_enabled(view.node)
             .then_some(NodeChange::Edit(NodeEdit::ConsoleEnabled(false)));
-        let changes = limit.into_iter().chain(console).chain(agent::revoke(view));
+        let arguments = self.arguments.as_ref();
+        let next_image = arguments.and_then(|given| note_next_image(&mut view.node.clone(), given));
+        let changes = limit.into_iter().chain(console).chain(next_image);
+        let changes = changes.chain(agent::revoke(view));
         LockEntry::provision(changes.collect())
     }
 

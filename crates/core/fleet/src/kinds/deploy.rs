@@ -222,7 +222,7 @@ impl Kind for Deploy {
                     ),
                     (false, _) => ("already deployed", Stage::Unchanged),
                 };
-                return Ok(Step::Report(text.to_owned(), stage));
+                return Ok(Step::Report(with_kept_disks(text, node), stage));
             }
         }
         let (verb, next) = self.choose(node, has_port(view.state, node), last)?;
@@ -266,6 +266,11 @@ impl Kind for Deploy {
         let request = match verb {
             None => Request::SetInstance(self.patch(node, arrays)),
             Some(verb @ (Verb::Deploy | Verb::Rebuild)) => Request::Provision(verb, plan.arguments),
+            Some(verb)
+                if verb == Verb::Delete || verb == Verb::Provide && node.has_intact_system =>
+            {
+                Request::Provision(verb, plan.cleaning_arguments(&self.wanted))
+            }
             Some(verb) => Request::verb(verb),
         };
         Ok(Step::Send(request, Stage::Deploy(next)))
@@ -329,7 +334,7 @@ impl Deploy {
         let minutes = u64::from(self.wanted.wait_minutes.unwrap_or_default());
         if let Some(started) = system.started {
             let text = format!("up at {}", started.address);
-            Ok(Step::Report(text, Stage::Succeeded))
+            Ok(Step::Report(with_kept_disks(&text, node), Stage::Succeeded))
         } else if node.power_state == Some(PowerState::Off) && !node.is_locked() {
             Err("it is active, but was switched off before its system reported a start".into())
         } else if view.elapsed.as_secs() >= minutes * 60 {
@@ -477,6 +482,12 @@ impl Deploy {
             added.map(|(key, value)| json!({"op": "add", "path": path(key), "value": value}));
         removed.chain(added).collect()
     }
+}
+
+/// Adds the remote disks that the agent's last boot has kept to the result of an operation.
+pub(crate) fn with_kept_disks(text: &str, node: &NodeRecord) -> String {
+    let kept = node.describe_kept_disks();
+    kept.map_or_else(|| text.to_owned(), |kept| format!("{text}; {kept}"))
 }
 
 fn has_key(node: &NodeRecord, key: &str) -> bool {

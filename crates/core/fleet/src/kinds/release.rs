@@ -1,5 +1,6 @@
 //! Takes a machine to `available`: ends its instance, or repeats a step that has failed.
 
+use super::deploy::with_kept_disks;
 use crate::backend::Request;
 use crate::kind::{Failure, Kind, Next, Step, View, check_in_service};
 use crate::retry::Retries;
@@ -74,7 +75,7 @@ impl Kind for Release {
         let may_be_erased = last != Stage::Nothing;
         let must_overwrite =
             (self.overwrites && !may_be_erased || is_owed) && last < Stage::Overwriting;
-        let end = |text: &str| Ok(Step::Report(text.to_owned(), Stage::Ended));
+        let end = |text: &str| Ok(Step::Report(with_kept_disks(text, node), Stage::Ended));
         let (request, next) = match state {
             _ if can_undeploy => (Request::verb(Verb::Delete), Stage::Undeploying),
             _ if node.has_instance() => {

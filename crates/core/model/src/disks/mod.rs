@@ -5,7 +5,9 @@ mod count;
 mod effect;
 mod erasure;
 mod node;
+mod plan;
 mod record;
+mod remote;
 mod root_volume;
 mod software_raid;
 mod steps;
@@ -15,8 +17,13 @@ mod tests;
 
 pub use count::{Attachment, Missing, counted, missing};
 pub use effect::Effect;
+pub use plan::{
+    CONFIG_DRIVE_BYTES, DiskPlan, NEXT_IMAGE, ROOT_VOLUME, SAME_DISK, Stop, Target, Work,
+};
 pub use record::{AgentErasure, Disk, DiskRecord, ERASE_STEP, ErasureRecord, Fate, SystemDisk};
-pub use root_volume::{APPLY_RAID, NoRootVolume, ROOT_VOLUME, arrays, find_root_volume};
+pub use record::{Instances, KeepReason, RemoteDisk};
+pub use remote::{RemoteDisks, without_kept_members};
+pub use root_volume::{APPLY_RAID, NoRootVolume, arrays};
 pub use software_raid::{is_software_raid, software_raid};
 pub use steps::CleaningSteps;
-pub use system::{NoSystemDisk, SAME_DISK, find_system_disk};
+pub use system::NoSystemDisk;

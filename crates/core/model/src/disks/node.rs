@@ -1,9 +1,9 @@
 //! What a node says and stores about the disks of its machine.
 
-use super::record::{DiskRecord, ErasureRecord, SystemDisk};
-use super::root_volume::is_array;
+use super::record::is_array;
+use super::record::{DiskRecord, ErasureRecord, Instances, KeepReason, RemoteDisk, SystemDisk};
 use crate::hardware::DeployInterface;
-use crate::hardware::root_device::choice::{Hints, matches};
+use crate::hardware::root_device::choice::{Hints, hints_in, matches};
 use crate::json::Json;
 use crate::machine::Flow;
 use crate::node::provision::ProvisionState::{
@@ -27,6 +27,11 @@ fn named_image(node: &NodeRecord) -> Map<String, Value> {
     let mut info = node.instance_info.summary_map();
     info.retain(|key, _| OF_INSTALLATION.contains(&key.as_str()));
     info
+}
+
+/// Returns the root device hints that the agent gets.
+pub(super) fn hints(node: &NodeRecord) -> Option<Hints> {
+    hints_in(&node.instance_info.summary_map(), &node.properties.to_map())
 }
 
 /// The entries of `skip_block_devices`.
@@ -129,6 +134,74 @@ impl NodeRecord {
         if bytes != self.disks.as_ref().and_then(|one| one.system_array_bytes) {
             self.edit_disks(|disks| disks.system_array_bytes = bytes);
         }
+    }
+
+    /// Stores the hints with which the disk of the system has just been written. `apply` runs this
+    /// code.
+    pub(crate) fn note_system_hints(&mut self) {
+        let hints = self.system_disk().map(|_| hints(self).unwrap_or_default());
+        self.edit_disks(|disks| disks.system_hints = hints.map(Json::from));
+    }
+
+    /// Updates `instances` after the record has changed from `old`. `apply` runs this code.
+    pub(crate) fn follow_instances(&mut self, old: &Self) {
+        let has_disks = self.interfaces.deploy != DeployInterface::Fake;
+        let is_deployed = old.provision_state.is_deployed() || self.provision_state.is_deployed();
+        let instances = match self.instances() {
+            Instances::Never if !is_deployed || !has_disks => return,
+            _ if is_deployed => Instances::Present,
+            _ if self.provision_state == Available || !self.has_instance() => Instances::Former,
+            unchanged => unchanged,
+        };
+        if instances != self.instances() {
+            self.edit_disks(|disks| disks.instances = instances);
+        }
+    }
+
+    fn instances(&self) -> Instances {
+        self.disks
+            .as_ref()
+            .map(|one| one.instances)
+            .unwrap_or_default()
+    }
+
+    pub(super) fn has_had_instance(&self) -> bool {
+        self.instances() != Instances::Never
+            || self.provision_state.is_deployed()
+            || self.disks.as_ref().is_some_and(|one| one.has_run_system)
+    }
+
+    /// Whether the machine has a system, and baton does not know its disk.
+    pub(super) fn has_unrecorded_system(&self) -> bool {
+        self.instances() == Instances::Present && self.system_disk().is_none()
+    }
+
+    /// Returns the remote disks of the agent's last boot.
+    #[must_use]
+    pub fn remote_disks(&self) -> &[RemoteDisk] {
+        self.disks.as_ref().map_or(&[], |disks| &disks.remote)
+    }
+
+    /// Stores the remote disks of a boot.
+    pub fn set_remote_disks(&mut self, remote: Box<[RemoteDisk]>) {
+        self.edit_disks(|disks| disks.remote = remote);
+    }
+
+    /// Returns the remote disks that no step may write to.
+    pub fn kept_disks(&self) -> impl Iterator<Item = &RemoteDisk> {
+        self.remote_disks().iter().filter(|one| match one.kept {
+            Some(KeepReason::Shared(_)) => true,
+            Some(KeepReason::NoFormerInstance) => !self.has_had_instance(),
+            None => false,
+        })
+    }
+
+    /// Names the remote disks that the last boot of the agent has kept, if there are any.
+    #[must_use]
+    pub fn describe_kept_disks(&self) -> Option<String> {
+        let kept = self.remote_disks().iter().filter(|one| one.kept.is_some());
+        let kept = Vec::from_iter(kept.map(RemoteDisk::to_string));
+        (!kept.is_empty()).then(|| format!("remote disks are kept: {}", kept.join("; ")))
     }
 
     /// Whether the node has `skip_block_devices`.

@@ -88,6 +88,58 @@ pub struct DiskRecord {
     /// array outlasts an undeployment.
     #[serde(with = "crate::level::Since::<9>")]
     pub system_array_bytes: Option<u64>,
+    /// The root device hints with which `system` was written; `None` if they are unknown.
+    #[serde(with = "crate::level::Since::<9>")]
+    pub system_hints: Option<Json>,
+    /// The remote disks of the agent's last boot, and the arrays on those that are kept.
+    #[serde(with = "crate::level::Since::<9>")]
+    pub remote: Box<[RemoteDisk]>,
+    /// Whether the machine has, or has had, an instance.
+    #[serde(with = "crate::level::Since::<9>")]
+    pub instances: Instances,
+}
+
+/// Whether a machine has run an instance. Stored in the log: append variants only.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Instances {
+    /// baton knows of none.
+    #[default]
+    Never,
+    /// Its system can still be on a disk.
+    Present,
+    /// It has ended.
+    Former,
+}
+
+/// A disk outside the machine, such as a LUN.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemoteDisk {
+    /// What identifies it.
+    pub disk: SystemDisk,
+    /// Set if no step may write to it.
+    pub kept: Option<KeepReason>,
+}
+
+/// Why a remote disk can have another machine's data. Stored in the log: append variants only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum KeepReason {
+    /// The node with this name has shown it too.
+    Shared(Box<str>),
+    /// No instance of this machine can have written to it.
+    NoFormerInstance,
+}
+
+impl fmt::Display for RemoteDisk {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.disk.disk)?;
+        match &self.kept {
+            Some(KeepReason::Shared(node)) => write!(f, ", which {node} has shown too"),
+            Some(KeepReason::NoFormerInstance) => {
+                f.write_str(", which no instance of this machine has used")
+            }
+            None => Ok(()),
+        }
+    }
 }
 
 /// The disk that has the system of a machine.

@@ -2,14 +2,11 @@
 //! that has created it, and its inventory shows no more of an array than a name and a size.
 
 use super::count::{entries, own};
+use super::record::is_array;
 use super::software_raid::{is_software, may_name, volumes};
 use crate::node::record::NodeRecord;
 use serde_json::Value;
 use std::ops::RangeInclusive;
-
-/// The argument of `deploy.write_image` that keeps the machine's software RAID, and sends the image
-/// to its root volume.
-pub const ROOT_VOLUME: &str = "baton_root_volume";
 
 /// The deploy step that replaces a machine's RAID volumes.
 pub const APPLY_RAID: &str = "raid.apply_configuration";
@@ -19,7 +16,7 @@ const EFI_BYTES: u64 = 550 << 20;
 
 /// How much smaller than requested a mirror can be: by the EFI partition, mdadm's metadata of up to
 /// 264 MiB, and the alignment of the partitions.
-const OVERHEAD_BYTES_MAX: u64 = 1536 << 20;
+pub(super) const OVERHEAD_BYTES_MAX: u64 = 1536 << 20;
 
 /// Why no array is known to be the root volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -30,10 +27,6 @@ pub enum NoRootVolume {
     /// Several arrays have its size.
     #[error("several of its arrays have the size of the root volume")]
     Several,
-}
-
-pub(super) fn is_array(name: &str) -> bool {
-    name.starts_with("/dev/md")
 }
 
 /// Returns the arrays of an agent's inventory, without their partitions such as `/dev/md0p1`.
@@ -70,23 +63,41 @@ fn root_sizes(node: &NodeRecord, inventory: &Value) -> Vec<RangeInclusive<u64>> 
     rests.map(up_to).collect()
 }
 
+fn with_size<'a>(inventory: &'a Value, sizes: &[RangeInclusive<u64>]) -> Vec<&'a Value> {
+    let fits = |size: u64| sizes.iter().any(|range| range.contains(&size));
+    let has_size = |array: &&Value| array["size"].as_u64().is_some_and(fits);
+    arrays(inventory).filter(has_size).collect()
+}
+
+/// Returns the root volume that the running deployment has created. The agent numbers the arrays in
+/// the order of the volumes, with the size `MAX` last (`hardware.py`). A site's hardware manager
+/// or a reboot can give them other names, so a size that only one mirror has comes first.
+pub(super) fn find_new_root_volume<'a>(
+    node: &NodeRecord,
+    inventory: &'a Value,
+) -> Option<&'a Value> {
+    let mut all = volumes(&node.raid_config);
+    all.sort_by_key(|volume| volume["size_gb"] == "MAX");
+    let number = all.iter().position(|one| one["is_root_volume"] == true)?;
+    let is_mirror = all[number]["raid_level"] == "1";
+    match with_size(inventory, &root_sizes(node, inventory))[..] {
+        [only] if is_mirror => Some(only),
+        _ => arrays(inventory).find(|array| array["name"] == format!("/dev/md{number}")),
+    }
+}
+
 /// Returns the entry of an agent's inventory that is the root volume: the array with the size of
 /// the one that the last deployment has written, or else with the size that `raid_config` gives.
 ///
 /// # Errors
 /// Any choice could overwrite data.
-pub fn find_root_volume<'a>(
+pub(super) fn find_root_volume<'a>(
     node: &NodeRecord,
     inventory: &'a Value,
 ) -> Result<&'a Value, NoRootVolume> {
-    let with_size = |fits: &dyn Fn(u64) -> bool| {
-        let has_size = |array: &&Value| array["size"].as_u64().is_some_and(fits);
-        Vec::from_iter(arrays(inventory).filter(has_size))
-    };
-    let sizes = root_sizes(node, inventory);
-    let mut found = with_size(&|size| sizes.iter().any(|range| range.contains(&size)));
+    let mut found = with_size(inventory, &root_sizes(node, inventory));
     if let Some(written) = node.system_array_bytes() {
-        let former = with_size(&|size| size == written);
+        let former = with_size(inventory, &[written..=written]);
         // Without `--raid`, a deployment can have written another volume of `raid_config`.
         let has_missed_root = volumes(&node.raid_config).len() > 1
             && !former.is_empty()

@@ -1,17 +1,18 @@
-//! Finds the disk that has the system of a machine, for a reinstallation that keeps the other
-//! disks (ADR 77). The kernel's name of a disk can differ at each boot, so it identifies nothing.
+//! Finds the disk that has the system of a machine, for a rebuild, which keeps the other disks
+//! (ADR 77). The kernel's name of a disk can differ at each boot, so it identifies nothing.
 
 use super::count::entries;
-use super::node::{is_skipped, skip_hints};
+use super::node::{hints, is_skipped, skip_hints};
 use super::record::{Disk, SystemDisk, text};
-use crate::hardware::root_device::choice::{Hints, hints_in, matches, names_one_disk};
+use crate::hardware::root_device::choice::{Choice, Hints, choose, matches, names_one_disk};
 use crate::machine::DISK_BYTES_MIN;
 use crate::node::record::NodeRecord;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::fmt;
 
-/// The argument of `deploy.write_image` that sends the image to the disk of the former system.
-pub const SAME_DISK: &str = "baton_same_disk";
+/// The end of each message about a disk that is not certain.
+pub(super) const NAME_A_DISK: &str =
+    r#"name the disk with `baton edit NAME --set 'properties/root_device:={"serial": "SERIAL"}'`"#;
 
 /// Why no disk is known to have the system.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,6 +23,8 @@ pub enum NoSystemDisk {
     Several,
     /// No disk fits the hints, or the machine has none.
     NoMatch,
+    /// Neither a record, a hint nor an inspection tells it from a data disk.
+    Unrecorded,
 }
 
 impl fmt::Display for NoSystemDisk {
@@ -30,10 +33,9 @@ impl fmt::Display for NoSystemDisk {
             Self::Gone(disk) => write!(f, "the disk of its system is missing: {disk}"),
             Self::Several => f.write_str("baton cannot tell which of its disks has the system"),
             Self::NoMatch => f.write_str("no disk fits its root device hints"),
+            Self::Unrecorded => f.write_str("baton has no record of the disk of its system"),
         }?;
-        f.write_str(
-            r#"; name the disk with `baton edit NAME --set 'properties/root_device:={"serial": "SERIAL"}'`"#,
-        )
+        write!(f, "; {NAME_A_DISK}")
     }
 }
 
@@ -45,7 +47,7 @@ impl SystemDisk {
         found.map(Self::of)
     }
 
-    fn of(entry: &Value) -> Self {
+    pub(super) fn of(entry: &Value) -> Self {
         let long = Some(text(&entry["wwn_with_extension"])).filter(|wwn| !wwn.is_empty());
         Self {
             disk: Disk::of(entry),
@@ -56,7 +58,7 @@ impl SystemDisk {
     /// Volumes of one controller can share a serial number, and another ramdisk can report one of
     /// the two identifiers in another form. A software RAID has neither.
     fn candidates<'a>(&self, disks: &[&'a Value]) -> Vec<&'a Value> {
-        let is_array = |one: &Self| super::root_volume::is_array(&one.disk.name);
+        let is_array = |one: &Self| super::record::is_array(&one.disk.name);
         let with = |is_same: &dyn Fn(&Self) -> bool| {
             let all = disks.iter().copied();
             Vec::from_iter(all.filter(|entry| is_same(&Self::of(entry))))
@@ -98,31 +100,13 @@ fn hinted<'a>(disks: &[&'a Value], hints: &Hints) -> Vec<&'a Value> {
     all
 }
 
-/// Returns the entry of an agent's inventory that has the system: the recorded disk, or else the
-/// only one that fits the root device hints, or else the only disk.
-///
-/// # Errors
-/// Any choice could overwrite data.
-pub fn find_system_disk<'a>(
-    node: &NodeRecord,
-    inventory: &'a Value,
-) -> Result<&'a Value, NoSystemDisk> {
-    let mut disks = Vec::from_iter(entries(inventory));
-    let hints = hints_in(&node.instance_info.summary_map(), &node.properties.to_map());
-    if let Some(recorded) = node.system_disk() {
-        match recorded.candidates(&disks) {
-            same if same.len() == 1 => return Ok(same[0]),
-            same if !same.is_empty() => disks = same,
-            // A hint such as a size may now fit a disk with data.
-            _ if hints.as_ref().is_some_and(names_one_disk) => {}
-            _ => return Err(NoSystemDisk::Gone(recorded.disk.clone())),
-        }
-    }
+/// Returns the only one of `disks` that the agent could have chosen at some boot.
+fn only_fit<'a>(node: &NodeRecord, mut disks: Vec<&'a Value>) -> Result<&'a Value, NoSystemDisk> {
     let mut skipped = skip_hints(node);
     skipped.retain(|hints| !hints.contains_key("name"));
     disks.retain(|entry| is_skipped(&skipped, entry) != Some(true));
-    match &hints {
-        Some(hints) => disks = hinted(&disks, hints),
+    match hints(node) {
+        Some(hints) => disks = hinted(&disks, &hints),
         None => disks.retain(|entry| entry["size"].as_u64() >= Some(DISK_BYTES_MIN)),
     }
     match disks[..] {
@@ -132,11 +116,81 @@ pub fn find_system_disk<'a>(
     }
 }
 
+/// Returns the entry of an agent's inventory that has the system for certain: the recorded disk, or
+/// the one that a hint identifies, or the one that was the only fit in the inventory `inspected`.
+/// The only disk of today can be a data disk that has outlived the system's.
+///
+/// # Errors
+/// Any choice could overwrite data.
+pub(super) fn find_system_disk<'a>(
+    node: &NodeRecord,
+    inventory: &'a Value,
+    inspected: &Value,
+) -> Result<&'a Value, NoSystemDisk> {
+    let (disks, hints) = (Vec::from_iter(entries(inventory)), hints(node));
+    let is_identified = hints.as_ref().is_some_and(names_one_disk);
+    if let Some(recorded) = node.system_disk() {
+        return match recorded.candidates(&disks) {
+            same if same.len() == 1 => Ok(same[0]),
+            same if !same.is_empty() => only_fit(node, same),
+            _ if is_identified => only_fit(node, disks),
+            _ => Err(NoSystemDisk::Gone(recorded.disk.clone())),
+        };
+    }
+    // An array has no identifier but its name.
+    let name = hints.as_ref().and_then(|hints| hints.get("name")?.as_str());
+    if is_identified || name.is_some_and(|name| name.contains("/dev/md")) {
+        return only_fit(node, disks);
+    }
+    let former = only_fit(node, entries(inspected).collect());
+    let former = SystemDisk::of(former.map_err(|_| NoSystemDisk::Unrecorded)?);
+    let mut same = former.candidates(&disks);
+    // A BMC can list a disk without its serial number.
+    if former.disk.serial.is_empty() && !former.disk.name.starts_with("/dev/") {
+        same = disks;
+        same.retain(|one| one["size"] == former.disk.size);
+    }
+    match same.is_empty() {
+        true => Err(NoSystemDisk::Gone(former.disk)),
+        false => only_fit(node, same),
+    }
+}
+
+/// Returns the recorded disk of the system, unless it is gone, or the operator has chosen another
+/// one since its deployment.
+pub(super) fn rebuild_disk<'a>(node: &NodeRecord, inventory: &'a Value) -> Option<&'a Value> {
+    let (recorded, hints, skipped) = (node.system_disk()?, hints(node), skip_hints(node));
+    let mut same = recorded.candidates(&Vec::from_iter(entries(inventory)));
+    same.retain(|entry| is_skipped(&skipped, entry) != Some(true));
+    let disk = match same[..] {
+        [only] => only,
+        _ => {
+            let alike = Vec::from_iter(same.iter().copied().cloned());
+            let Choice::Disk(chosen) = choose(&alike, hints.as_ref(), &Value::Null) else {
+                return None;
+            };
+            same.into_iter().find(|entry| *entry == chosen)?
+        }
+    };
+    let Some(hints) = hints else {
+        return Some(disk);
+    };
+    let is_overruled = match &node.disks.as_ref()?.system_hints {
+        Some(former) => former.to_map() != hints && matches(disk, &hints) != Some(true),
+        // Hints that would not have chosen the disk under its former name have changed.
+        None => {
+            let mut former = disk.clone();
+            former["name"] = json!(recorded.disk.name);
+            matches(&former, &hints) == Some(false)
+        }
+    };
+    (!is_overruled).then_some(disk)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::json::Json;
-    use serde_json::json;
 
     /// Each disk is `name:serial:wwn:GiB`. Returns the chosen name, or the kind of the error.
     fn found(recorded: &str, hints: &Value, today: &str) -> String {
@@ -153,10 +207,11 @@ mod tests {
         let system = (!recorded.is_empty()).then(|| SystemDisk::of(&entry(recorded)));
         node.edit_disks(|disks| disks.system = system);
         let inventory = json!({"disks": Vec::from_iter(today.split(' ').map(entry))});
-        match find_system_disk(&node, &inventory) {
+        match find_system_disk(&node, &inventory, &inventory) {
             Ok(entry) => text(&entry["name"]).replace("/dev/", ""),
             Err(NoSystemDisk::Gone(_)) => "gone".to_owned(),
             Err(NoSystemDisk::Several) => "several".to_owned(),
+            Err(NoSystemDisk::Unrecorded) => "unrecorded".to_owned(),
             Err(NoSystemDisk::NoMatch) => "none".to_owned(),
         }
     }
@@ -196,19 +251,19 @@ mod tests {
     }
 
     #[test]
-    fn an_older_system_needs_a_single_disk_or_a_hint_that_always_fits_the_same_one() {
+    fn an_inspected_system_needs_a_single_disk_or_a_hint_that_always_fits_the_same_one() {
         let first = json!({"name": "/dev/sda"});
         for (hints, today, expected) in [
             (&json!({}), "sda:A::9 sdb:STICK::1", "sda"),
-            (&json!({}), "sda:A::9 sdb:B::20", "several"),
+            (&json!({}), "sda:A::9 sdb:B::20", "unrecorded"),
             (&json!({"serial": "B"}), "sda:A::9 sdb:B::9", "sdb"),
             (&json!({"size": 9}), "sda:A::9 sdb:B::20", "sda"),
-            (&json!({"size": 9}), "sda:A::9 sdb:B::9", "several"),
+            (&json!({"size": 9}), "sda:A::9 sdb:B::9", "unrecorded"),
             (&json!({"serial": "<in> B"}), "sda:A::9 sdb:B1::9", "sdb"),
-            (&json!({"serial": "<in> B"}), "sda:A::9", "none"),
+            (&json!({"serial": "<in> B"}), "sda:A::9", "unrecorded"),
             (&json!({"serial": "C"}), "sda:A::9", "none"),
             (&first, "sda:A::9 nvme0n1:B::9", "sda"),
-            (&first, "sda:A::9 sdb:B::20", "several"),
+            (&first, "sda:A::9 sdb:B::20", "unrecorded"),
             (
                 &json!({"name": "<in> /dev/md"}),
                 "sda:A::9 md127:::9",

@@ -29,6 +29,8 @@ pub(super) struct Agent {
     pub(super) version: u32,
     /// When the most recently started step ends.
     ends: Mono,
+    /// What the conductor has decided about the remote ones of `disks`.
+    pub(super) remote_disks: Option<Box<[baton_model::disks::RemoteDisk]>>,
     prepared: u32,
     finished: u32,
     pub(super) rescued: u32,
@@ -71,6 +73,7 @@ impl Agent {
         ];
         AgentSteps {
             port: None,
+            remote_disks: self.remote_disks.clone(),
             inventory: self.inventory(),
             has_own_raid_steps: self.has_own_raid_steps,
             steps: usual

@@ -42,6 +42,15 @@ impl World {
             }
             _ => json!({}),
         };
+        self.work_with(verb, arguments, takeover)
+    }
+
+    fn work_with(
+        &mut self,
+        verb: Verb,
+        arguments: serde_json::Value,
+        takeover: Option<u32>,
+    ) -> Vec<String> {
         assert_eq!(
             self.verb(verb, arguments),
             Ok(NodeResponse::Accepted),
@@ -248,5 +257,53 @@ fn an_erasure_stays_owed_if_a_software_raid_is_left() {
             .last_error()
             .contains("/dev/md127 was not taken apart");
         assert_eq!(has_failed, !skips_disks);
+    }
+}
+
+#[test]
+fn a_cleaning_erases_no_system_for_an_image_that_cannot_be_written() {
+    use baton_model::disks::NEXT_IMAGE;
+    for (serial, stops) in [("TYPO", true), ("A", false)] {
+        let mut world = World::with_disks(|_| {});
+        let properties = object(json!({"root_device": {"serial": serial}}));
+        world.edit(NodeEdit::Properties(properties));
+        let steps = world.work_with(Verb::Delete, json!({NEXT_IMAGE: 1}), Some(3));
+        let found = (steps.is_empty(), world.record().has_intact_system);
+        assert_eq!(found, (stops, stops), "{}", world.last_error());
+        if stops {
+            assert!(world.last_error().contains("baton adopt"));
+            assert!(!world.record().maintenance);
+            // A release writes no image.
+            world.work(Verb::Manage, None);
+            world.work(Verb::Provide, None);
+        }
+        assert_eq!(world.state(), ProvisionState::Available);
+        assert!(
+            !world
+                .record()
+                .driver_internal_info
+                .text()
+                .contains(NEXT_IMAGE)
+        );
+    }
+}
+
+#[test]
+fn an_erasure_beside_a_kept_remote_disk_deletes_no_raid_and_fails_if_an_array_stays() {
+    use baton_model::disks::{KeepReason, RemoteDisk, SystemDisk};
+    for has_array in [false, true] {
+        let mut world = World::with_disks(|_| {});
+        let lun = json!({"name": "/dev/sdc", "serial": "LUN", "tran": "fc"});
+        world.agent.remote_disks = Some(Box::new([RemoteDisk {
+            disk: SystemDisk::named(&json!({"disks": [lun]}), "/dev/sdc").unwrap(),
+            kept: Some(KeepReason::Shared("other".into())),
+        }]));
+        world.agent.disks.push(lun);
+        (world.agent.disks).extend(has_array.then(|| json!({"name": "/dev/md0"})));
+        world.owe_erasure();
+        assert_eq!(world.work(Verb::Delete, None), [METADATA, ERASE]);
+        let is_owed = world.record().is_protected_by(Erasure);
+        assert_eq!(is_owed, has_array, "{}", world.last_error());
+        assert!(world.rows_with("which other has shown too") > 0);
     }
 }

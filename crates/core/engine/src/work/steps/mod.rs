@@ -2,6 +2,7 @@
 //! run, and what an interruption means for them. `work::flow` runs them one after another.
 
 pub(crate) mod catalog;
+pub(super) mod disk_plan;
 mod dry_run;
 pub(super) mod erasure;
 mod interruption;
@@ -10,7 +11,6 @@ mod list;
 mod preview;
 mod raid_config;
 mod request;
-pub(super) mod root_volume;
 mod step;
 
 #[cfg(test)]

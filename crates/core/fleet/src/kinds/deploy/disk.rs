@@ -1,16 +1,15 @@
 //! The disk of a plan: the one that the agent will write the image to, by the last inspection.
 
 use super::finding::Finding;
-use super::hints::{hints_name_array, hints_of, hints_of_instance};
+use super::hints::{hints_name_array, hints_of, hints_of_instance, without_ended_instance};
 use super::raid::{has_software_root, volumes};
-use baton_model::disks::{NoSystemDisk, find_system_disk};
+use baton_model::disks::{
+    CONFIG_DRIVE_BYTES, DiskPlan, NoSystemDisk, Stop, SystemDisk, Target, Work,
+};
 use baton_model::hardware::root_device::choice::{Choice, Hints, choose, impossible};
 use baton_model::node::record::NodeRecord;
 use baton_model::text::one_line;
 use serde_json::{Value, json};
-
-/// The agent adds a partition of this size for the config drive (`partition_utils.py`).
-const CONFIG_DRIVE_BYTES: u64 = 64 << 20;
 
 /// Maximum length of a text that a machine or a user has supplied; it has to fit into a table.
 const TEXT_CHARS_MAX: usize = 80;
@@ -44,11 +43,11 @@ impl RootDisk {
         let is_from_agent = disks
             .iter()
             .all(|disk| text(&disk["name"]).starts_with("/dev/"));
-        let mut skipped = properties.get("skip_block_devices").unwrap_or(&Value::Null);
         let mut is_complete = true;
         if !is_from_agent {
-            is_complete = skipped.is_null();
-            skipped = &Value::Null;
+            is_complete = properties
+                .get("skip_block_devices")
+                .is_none_or(Value::is_null);
             hints.iter_mut().for_each(|hints| {
                 let count = hints.len();
                 hints.retain(|key, _| {
@@ -58,7 +57,14 @@ impl RootDisk {
                 is_complete &= hints.len() == count;
             });
         }
-        let choice = match choose(&disks, hints.as_ref(), skipped) {
+        let choice = match is_from_agent {
+            true => {
+                let (node, work) = (without_ended_instance(node), Work::before_image(None));
+                DiskPlan::new(&node, work, inventory, inventory).image
+            }
+            false => choose(&disks, hints.as_ref(), &Value::Null),
+        };
+        let choice = match choice {
             _ if never.is_some() => Choice::NoDisk,
             // The inspection can be older than the volumes.
             _ if disks.is_empty() || has_volumes(node) => Choice::Unknown,
@@ -73,14 +79,14 @@ impl RootDisk {
         let problem = match (never, choice) {
             (Some(cause), _) => Some(Finding::certain(cause)),
             (_, Choice::NoDisk) if hints.is_some() => Some(Finding::doubt(
-                "no inspected disk matches the root device hints (a size is in GiB, and must be exact unless it has `>=` or `<=`); without such a disk or volume, the deployment fails after erasing",
+                "no inspected disk matches the root device hints (a size is in GiB, and must be exact unless it has `>=` or `<=`); without such a disk or volume, the deployment fails",
             )),
             (_, Choice::NoDisk) => Some(Finding::doubt(
-                "no inspected disk has 4 GiB and is outside skip_block_devices; without such a disk or volume, the deployment fails after erasing",
+                "no inspected disk has 4 GiB and is outside skip_block_devices; without such a disk or volume, the deployment fails",
             )),
             (_, Choice::Unknown) if hints_of(node).is_some_and(|all| has_broken_wwn(&all)) => {
                 Some(Finding::doubt(
-                    "the WWN in the root device hints has neither 16 nor 32 digits; without such a disk, the deployment fails after erasing",
+                    "the WWN in the root device hints has neither 16 nor 32 digits; without such a disk, the deployment fails",
                 ))
             }
             _ if may_miss_root_volume(node) => Some(Finding::doubt(
@@ -90,7 +96,7 @@ impl RootDisk {
                 if hints_of(node).is_some_and(|all| all.contains_key("wwn_with_extension")) =>
             {
                 Some(Finding::doubt(
-                    "if the root disk is a LUN with several paths, the root device hint `wwn_with_extension` matches nothing, and the deployment fails after erasing; for such a LUN, use the hint `wwn` with all digits",
+                    "if the root disk is a LUN with several paths, the root device hint `wwn_with_extension` matches nothing, and the deployment fails; for such a LUN, use the hint `wwn` with all digits",
                 ))
             }
             _ => None,
@@ -115,22 +121,27 @@ impl RootDisk {
         // A BMC has other names for the disks, and an inspection can be older than the volumes.
         let is_comparable =
             is_from_agent && !has_volumes(node) || hints_of_instance(node).is_none();
-        let (entry, problem) = match (node.system_disk(), find_system_disk(node, inventory)) {
-            (Some(system), _) => {
-                let disk = &system.disk;
-                (
-                    json!({"size": disk.size, "model": disk.model, "serial": disk.serial}),
-                    None,
-                )
-            }
-            (None, Ok(entry)) => (entry.clone(), None),
-            (None, Err(cause @ NoSystemDisk::Several)) if is_comparable => {
+        let work = Work {
+            target: Target::SystemDisk,
+            ..Work::default()
+        };
+        let plan = DiskPlan::new(node, work, inventory, inventory);
+        let (entry, problem) = match (node.system_disk(), plan.image, plan.stop) {
+            (Some(SystemDisk { disk, .. }), ..) => (
+                json!({"size": disk.size, "model": disk.model, "serial": disk.serial}),
+                None,
+            ),
+            (None, Choice::Disk(entry), _) => (entry.clone(), None),
+            (None, _, Some(Stop::SystemDisk(cause)))
+                if cause == NoSystemDisk::Unrecorded
+                    || cause == NoSystemDisk::Several && is_comparable =>
+            {
                 (Value::Null, Some(Finding::certain(cause.to_string())))
             }
-            (None, Err(_)) => (
+            (None, ..) => (
                 Value::Null,
                 Some(Finding::doubt(
-                    "baton has no record of the disk of its system; a single disk, or the only one that fits the root device hints, is overwritten even if it is a data disk that has outlived the system's; with several, it stops its system and fails without writing",
+                    "no inspection shows the disk of its root device hints; without that disk, it stops its system and fails without writing",
                 )),
             ),
         };
@@ -188,7 +199,7 @@ impl RootDisk {
             let finding = match self.is_new {
                 true => Finding::certain("the image and its config drive do not fit the root volume"),
                 false => Finding::doubt(
-                    "the image and its config drive do not fit the inspected root disk; without a larger one, the deployment fails after erasing",
+                    "the image and its config drive do not fit the inspected root disk; without a larger one, the deployment fails",
                 ),
             };
             let sizes = format!(

@@ -1,19 +1,23 @@
 //! The root device hints of a node.
 
 use baton_model::hardware::root_device::choice::{Hints, hints_in};
+use baton_model::json::Json;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
+use std::borrow::Cow;
+
+/// Returns the node without the `instance_info` that an undeployment is going to clear.
+pub(super) fn without_ended_instance(node: &NodeRecord) -> Cow<'_, NodeRecord> {
+    let mut node = Cow::Borrowed(node);
+    if node.has_instance() && node.provision_state != ProvisionState::DeployFailed {
+        node.to_mut().instance_info = Json::EMPTY.into();
+    }
+    node
+}
 
 /// Returns the hints that the next deployment will have.
 pub(super) fn hints_of(node: &NodeRecord) -> Option<Hints> {
-    // An undeployment clears `instance_info`.
-    let is_cleared = node.has_instance() && node.provision_state != ProvisionState::DeployFailed;
-    let instance_info = if is_cleared {
-        Hints::new()
-    } else {
-        node.instance_info.summary_map()
-    };
-    hints_in(&instance_info, &node.properties.to_map())
+    hints_of_instance(&without_ended_instance(node))
 }
 
 pub(super) fn hints_of_instance(node: &NodeRecord) -> Option<Hints> {

@@ -6,6 +6,7 @@ use super::finding::Finding;
 use super::network::Network;
 use super::raid::{self, Arrays};
 use super::{first_boot, fit, keep_data};
+use baton_model::disks::{CONFIG_DRIVE_BYTES, NEXT_IMAGE};
 use baton_model::nic::stored_inventory;
 use baton_model::node::record::NodeRecord;
 use baton_model::rollout::Deployment;
@@ -54,6 +55,7 @@ impl Plan {
             findings.push(Finding::doubt("its inventory was not compared").with(error.to_string()));
             Value::Null
         });
+        let node = &node.with_expected_remote_disks(state, &inventory);
 
         let volumes = raid::wanted(node, arrays).filter(|_| !wanted.keeps_data);
         let created = volumes.as_ref().filter(|_| wanted.raid);
@@ -110,6 +112,17 @@ impl Plan {
             arrays,
             keeps_data: wanted.keeps_data,
         }
+    }
+
+    /// Returns the arguments of a request whose cleaning erases a system. With them, it first
+    /// checks that the image can be written, unless a RAID step decides on its disk.
+    pub(super) fn cleaning_arguments(&self, wanted: &Deployment) -> Map<String, Value> {
+        if wanted.raid && self.disk_with_raid.is_some() {
+            return Map::new();
+        }
+        let bytes = wanted.facts.bytes;
+        let needed = bytes.map(|bytes| bytes.saturating_add(CONFIG_DRIVE_BYTES));
+        Map::from_iter([(NEXT_IMAGE.to_owned(), needed.into())])
     }
 
     /// Returns why the machine is not deployed.

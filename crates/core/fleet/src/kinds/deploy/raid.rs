@@ -77,6 +77,7 @@ fn renewable(node: &NodeRecord) -> Option<Vec<Value>> {
         && wanted.iter().all(|one| one["controller"] == "software")
         && !hints_name_array(node)
         && !node.skips_disks()
+        && node.kept_disks().next().is_none()
         && steps(node, &wanted).is_ok();
     is_renewable.then_some(wanted)
 }

@@ -224,7 +224,7 @@ fn describe(
                 query.keep_data,
             )
         }),
-        effects: action.effects(&plan.nodes, provided, query.keep_data),
+        effects: action.effects(records, &plan.nodes, provided, query.keep_data),
         refusals: action.refusals(records, &plan.nodes),
         warning: plan.warning,
         as_of: Some(plan.confirmed.as_of),

@@ -1,10 +1,10 @@
 //! The disk of a plan, against the one that the agent takes.
 
 use super::*;
-use baton_model::disks::{DiskRecord, SystemDisk, find_system_disk};
-use baton_model::disks::{ROOT_VOLUME, find_root_volume};
+use baton_model::disks::{DiskPlan, DiskRecord, ROOT_VOLUME, SystemDisk, Target, Work};
 use baton_model::hardware::RaidInterface;
 use baton_model::hardware::root_device::check_hints;
+use baton_model::hardware::root_device::choice::Choice;
 use baton_model::node::provision::ProvisionState;
 use proptest::collection::vec;
 use proptest::sample::select;
@@ -17,6 +17,19 @@ const SIZES: [u64; 5] = [
     480_103_981_056,
     1_920_383_410_176,
 ];
+
+/// Returns the disk that the conductor names to the agent.
+fn named<'a>(node: &NodeRecord, target: Target, inventory: &'a Value) -> Result<&'a Value, String> {
+    let work = Work {
+        target,
+        ..Work::default()
+    };
+    let plan = DiskPlan::new(node, work, inventory, &Value::Null);
+    match plan.image {
+        Choice::Disk(disk) if plan.names_image_disk => Ok(disk),
+        _ => Err(format!("{:?}", plan.stop)),
+    }
+}
 
 fn disks() -> impl Strategy<Value = Vec<Value>> {
     let model = select(vec![
@@ -330,7 +343,7 @@ fn each_of_two_deployments_writes_the_root_volume_or_warns() {
             // The conductor names the array that it has found.
             let hints = keeps_root.then(|| {
                 let inventory = json!({"disks": disks});
-                json!({"name": find_root_volume(&node, &inventory).unwrap()["name"]})
+                json!({"name": named(&node, Target::RootVolume, &inventory).unwrap()["name"]})
             });
             inputs.push(json!({"disks": disks, "creates_raid": creates_raid, "node": {
                 "uuid": NODE, "instance_info": {"root_device": hints}, "properties": {}, "target_raid_config": config,
@@ -365,7 +378,7 @@ fn a_reinstallation_writes_the_same_disk_under_another_name_or_none() {
         }
         let inventory = json!({"disks": after});
         let is_identified = after[at]["serial"].is_string() || after[at]["wwn"].is_string();
-        match find_system_disk(&node, &inventory) {
+        match named(&node, Target::SystemDisk, &inventory) {
             Ok(disk) => inputs.push(json!({"disks": after, "node": {
                 "uuid": NODE, "instance_info": {"root_device": {"name": disk["name"]}},
                 "properties": {"root_device": hints}, "target_raid_config": {"logical_disks": []},
@@ -381,7 +394,7 @@ fn a_reinstallation_writes_the_same_disk_under_another_name_or_none() {
 }
 
 #[test]
-fn keeping_data_is_refused_only_if_several_disks_can_have_an_unrecorded_system() {
+fn keeping_data_is_refused_unless_a_hint_or_an_inspection_shows_an_unrecorded_system() {
     for (serials, hints, refuses, warns) in [
         ("A", json!({}), false, false),
         ("A B", json!({}), true, true),
@@ -389,7 +402,9 @@ fn keeping_data_is_refused_only_if_several_disks_can_have_an_unrecorded_system()
         ("A B", json!({"size": 9}), true, true),
         // The inspection can be older than this disk.
         ("A B", json!({"serial": "NEW"}), false, true),
-        ("", json!({}), false, true),
+        ("", json!({"serial": "A"}), false, true),
+        // Its only disk can be a data disk that has outlived the system's.
+        ("", json!({}), true, true),
     ] {
         let disk = |serial| json!({"name": format!("/dev/sd{serial}"), "serial": serial, "size": 9_u64 << 30});
         let inventory =
@@ -457,7 +472,8 @@ fn keeping_data_is_refused_if_a_deploy_template_would_erase_it() {
             ..Object::new(Kind::DeployTemplate, NODE.0, WallMs(0))
         }));
         let mut node = node();
-        node.instance_info = to_json(&json!({"traits": ["CUSTOM_A"]})).into();
+        node.instance_info =
+            to_json(&json!({"traits": ["CUSTOM_A"], "root_device": {"serial": "A"}})).into();
         let wanted = Deployment {
             keeps_data: true,
             ..Deployment::default()

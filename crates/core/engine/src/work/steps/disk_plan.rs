@@ -1,0 +1,177 @@
+//! Fits the steps of a flow to the disks that its agent has found (ADR 77). The conductor asks
+//! [`DiskPlan`] again before each step that it sends to the agent.
+
+use super::catalog::is_agent_defined;
+use baton_model::command::NodeChange;
+use baton_model::disks::{APPLY_RAID, DiskPlan, NEXT_IMAGE, ROOT_VOLUME, Work};
+use baton_model::disks::{arrays, is_software_raid, without_kept_members};
+use baton_model::json::Json;
+use baton_model::machine::{AgentSteps, Flow};
+use baton_model::node::protection::ProtectionKind;
+use baton_model::node::record::NodeRecord;
+use baton_model::node::steps::{IN_BAND, Progress, RAID_TARGET, name};
+use serde_json::Value;
+
+const DELETE_RAID: &str = "raid.delete_configuration";
+const CREATE_RAID: &str = "raid.create_configuration";
+
+/// Notes in `node` whether an image follows the cleaning that a request with these `arguments`
+/// begins, and returns the change that stores this.
+pub(in crate::work) fn note_next_image(
+    node: &mut NodeRecord,
+    arguments: &Json,
+) -> Option<NodeChange> {
+    let mut info = node.driver_internal_info.to_map();
+    match arguments.to_map().remove(NEXT_IMAGE) {
+        Some(bytes) => drop(info.insert(NEXT_IMAGE.to_owned(), bytes.as_u64().into())),
+        None => drop(info.remove(NEXT_IMAGE)?),
+    }
+    node.driver_internal_info = Json::from_map(&info);
+    Some(NodeChange::InternalInfo(node.driver_internal_info.clone()))
+}
+
+/// Fits the `steps` of a flow to what the agent has `found`, and returns the changes that record
+/// the kept disks.
+///
+/// # Errors
+/// Why no step may run.
+pub(in crate::work) fn fit(
+    node: &NodeRecord,
+    flow: Flow,
+    progress: &mut Progress,
+    steps: &mut Vec<Value>,
+    found: &AgentSteps,
+) -> Result<Vec<NodeChange>, String> {
+    let (mut node, mut changes) = (node.clone(), Vec::new());
+    if let Some(remote) = &found.remote_disks
+        && **remote != *node.remote_disks()
+    {
+        node.set_remote_disks(remote.clone());
+        changes.push(NodeChange::RemoteDisks(remote.clone()));
+    }
+    let done = progress.index().unwrap_or_default().min(steps.len());
+    let inventory = Value::Object(found.inventory.to_map());
+    *steps = without_raid_step(std::mem::take(steps), done, &inventory);
+
+    // A site's own RAID steps can be for a controller, which has no remote disks.
+    let has_controller = found.has_own_raid_steps
+        && !is_software_raid(&node.target_raid_config)
+        && !is_software_raid(&node.raid_config);
+    if node.kept_disks().next().is_some() {
+        let kept = node.describe_kept_disks().unwrap_or_default();
+        let is_automated = flow == Flow::Clean && !progress.is_explicit(&node);
+        for step in steps.split_off(done) {
+            let step = match is_agent_defined(&node, flow, &step) && !has_controller {
+                true => without_kept_disks(&node, step, &inventory, is_automated),
+                false => Ok(Some(step)),
+            };
+            steps.extend(step.map_err(|cause| format!("{cause}; {kept}"))?);
+        }
+        let text = format!("No step writes to disks that another machine may use; {kept}.");
+        changes.push(NodeChange::Warning(text.into()));
+    }
+    if let Some(bytes) = progress.info().remove(NEXT_IMAGE)
+        && flow == Flow::Clean
+    {
+        check_next_image(&node, steps, &inventory, bytes.as_u64())?;
+    }
+    Ok(changes)
+}
+
+fn may_have_arrays(inventory: &Value) -> bool {
+    !inventory["disks"].is_array() || arrays(inventory).next().is_some()
+}
+
+/// Stops a cleaning before it erases a system for an image that cannot be written.
+fn check_next_image(
+    node: &NodeRecord,
+    steps: &[Value],
+    inventory: &Value,
+    needed_bytes: Option<u64>,
+) -> Result<(), String> {
+    let changes_volumes = |step: &Value| {
+        let is_idle =
+            step[IN_BAND] == true && name(step) == DELETE_RAID && !may_have_arrays(inventory);
+        step["interface"] == "raid" && !is_idle
+    };
+    if steps.iter().any(changes_volumes) || node.is_protected_by(ProtectionKind::Erasure) {
+        return Ok(());
+    }
+    let work = Work::before_image(needed_bytes);
+    let plan = DiskPlan::new(node, work, inventory, &Value::Null);
+    plan.stop.map_or(Ok(()), |stop| {
+        Err(format!(
+            "nothing was erased, because {stop}. Then deploy again. Or take the former system back \
+             with `baton adopt NAME` and `baton power reboot NAME`"
+        ))
+    })
+}
+
+/// Returns a step of the agent in a form that leaves the kept disks alone; `None` to leave it out.
+/// The agent's RAID steps ignore `skip_block_devices`, and its deletion wipes the members of every
+/// array that it can reach.
+fn without_kept_disks(
+    node: &NodeRecord,
+    mut step: Value,
+    inventory: &Value,
+    is_automated: bool,
+) -> Result<Option<Value>, &'static str> {
+    const DELETES_ALL: &str = "the deploy agent cannot delete a software RAID without writing to \
+                               all disks, so unmap the remote ones first";
+    let has_arrays = may_have_arrays(inventory);
+    let is_optional = is_automated || step[IN_BAND] == true;
+    match name(&step).as_str() {
+        DELETE_RAID if has_arrays && !is_optional => return Err(DELETES_ALL),
+        DELETE_RAID => return Ok(None),
+        CREATE_RAID if has_arrays && is_optional => return Ok(None),
+        CREATE_RAID => {
+            let target = step.get(RAID_TARGET).cloned();
+            let target = target.unwrap_or_else(|| node.target_raid_config.to_map().into());
+            step[RAID_TARGET] = without_kept_members(node, target, inventory)?;
+        }
+        APPLY_RAID if has_arrays && step["args"]["delete_existing"] != false => {
+            return Err(DELETES_ALL);
+        }
+        APPLY_RAID if step["args"].is_object() => {
+            let config = step["args"]["raid_config"].take();
+            step["args"]["raid_config"] = without_kept_members(node, config, inventory)?;
+            step["args"]["delete_existing"] = false.into();
+        }
+        _ => {}
+    }
+    Ok(Some(step))
+}
+
+/// Returns the steps of a deployment, of which `done` have ended, after the agent has shown its
+/// `inventory`. The RAID step would delete every array, so a deployment to an existing root volume
+/// runs it only if the machine has none left.
+fn without_raid_step(mut steps: Vec<Value>, done: usize, inventory: &Value) -> Vec<Value> {
+    if may_have_arrays(inventory) && steps.iter().any(|step| step["args"][ROOT_VOLUME] == true) {
+        let rest = steps.split_off(done.min(steps.len()));
+        steps.extend(rest.into_iter().filter(|step| name(step) != APPLY_RAID));
+    }
+    steps
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn the_raid_step_of_a_reinstallation_runs_only_without_any_array() {
+        let raid = json!({"interface": "raid", "step": "apply_configuration"});
+        for (keeps_root, done, inventory, runs) in [
+            (true, 0, r#"{"disks": [{"name": "/dev/md127"}]}"#, false),
+            (true, 0, "{}", false),
+            (true, 0, r#"{"disks": [{"name": "/dev/sda"}]}"#, true),
+            (true, 1, r#"{"disks": [{"name": "/dev/md0"}]}"#, true),
+            (false, 0, r#"{"disks": [{"name": "/dev/md127"}]}"#, true),
+        ] {
+            let write = json!({"step": "write_image", "args": {ROOT_VOLUME: keeps_root}});
+            let found = serde_json::from_str(inventory).unwrap();
+            let steps = without_raid_step(vec![raid.clone(), write], done, &found);
+            assert_eq!(steps.contains(&raid), runs, "{inventory}");
+        }
+    }
+}

@@ -1,0 +1,313 @@
+//! Decides which disk gets the image, which disks the agent must leave alone, and whether the work
+//! has to stop (ADR 77). Each step of the agent passes it with the inventory of its boot, and a
+//! preview with that of the last inspection.
+
+use super::count::entries;
+use super::node::{hints, is_skipped, skip_hints};
+use super::record::Disk;
+use super::remote::{is_kept, kept_hints};
+use super::root_volume::{NoRootVolume, arrays, find_new_root_volume, find_root_volume};
+use super::software_raid::{is_software, may_name, volumes};
+use super::system::{NAME_A_DISK, NoSystemDisk, find_system_disk, rebuild_disk};
+use crate::hardware::DeployInterface;
+use crate::hardware::root_device::choice::{Choice, Hints, choose, matches};
+use crate::machine::Flow;
+use crate::node::record::NodeRecord;
+use crate::node::steps::{Progress, name};
+use serde_json::{Value, json};
+use std::fmt;
+
+/// The argument of `deploy.write_image` that forbids any disk but that of the former system.
+pub const SAME_DISK: &str = "baton_same_disk";
+
+/// The argument of `deploy.write_image` that keeps the machine's software RAID, and sends the image
+/// to its root volume.
+pub const ROOT_VOLUME: &str = "baton_root_volume";
+
+/// The argument of an undeployment or a cleaning after which an image is written, and the key of
+/// `driver_internal_info` that keeps it until the agent has shown its disks. The value is
+/// [`Work::needed_bytes`].
+pub const NEXT_IMAGE: &str = "baton_next_image";
+
+/// The agent adds a partition of this size for the config drive (`partition_utils.py`).
+pub const CONFIG_DRIVE_BYTES: u64 = 64 << 20;
+
+/// The steps that install a system.
+const INSTALLING: [&str; 2] = ["deploy.write_image", "deploy.execute_bootc_install"];
+
+/// The rule by which the disk for the image is chosen.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Target {
+    /// No image is written, or not before a RAID step has changed the disks.
+    #[default]
+    Nothing,
+    /// The agent's choice in a later boot, when the present system is gone.
+    NextBoot,
+    /// The recorded disk of the system, or else the agent's choice.
+    Usual,
+    /// The root volume that this deployment has created, or else like `Usual`.
+    AfterRaid,
+    /// The disk of the system, and no other.
+    SystemDisk,
+    /// The root volume of an existing software RAID, and no other.
+    RootVolume,
+}
+
+/// What is going to be written.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Work {
+    /// How its disk is chosen.
+    pub target: Target,
+    /// The room for the image and its config drive, if that is known.
+    pub needed_bytes: Option<u64>,
+    /// Whether disks are erased before the agent looks for the image's disk.
+    pub erases_first: bool,
+}
+
+impl Work {
+    /// Returns the work of the running flow, without the size of its image.
+    #[must_use]
+    pub fn of(node: &NodeRecord, flow: Flow) -> Self {
+        if flow != Flow::Deploy {
+            return Self::default();
+        }
+        let progress = Progress::of(node, flow);
+        let (begun, later) = progress.split();
+        let steps = Vec::from_iter(begun.iter().chain(later));
+        let install = steps.iter().position(|step| installs(step));
+        let preparing = &steps[..install.unwrap_or(steps.len())];
+        let running = progress.index().unwrap_or_default();
+        let (done, to_do) = preparing.split_at(running.min(preparing.len()));
+        let has_argument = |key: &str| steps.iter().any(|step| step["args"][key] == true);
+        let has_raid = |steps: &[&Value]| steps.iter().any(|step| step["interface"] == "raid");
+        let target = match () {
+            () if has_argument(SAME_DISK) => Target::SystemDisk,
+            () if has_raid(to_do) => Target::Nothing,
+            () if has_raid(done) => Target::AfterRaid,
+            () if has_argument(ROOT_VOLUME) => Target::RootVolume,
+            () => Target::Usual,
+        };
+        let is_usual_agent = node.interfaces.deploy != DeployInterface::CustomAgent;
+        let erases = |step: &&Value| name(step).starts_with("deploy.erase_devices");
+        Self {
+            target,
+            needed_bytes: None,
+            erases_first: is_usual_agent && install.is_some() && to_do.iter().any(erases),
+        }
+    }
+
+    /// Returns the work of a cleaning after which an image is written.
+    #[must_use]
+    pub const fn before_image(needed_bytes: Option<u64>) -> Self {
+        Self {
+            target: Target::NextBoot,
+            needed_bytes,
+            erases_first: true,
+        }
+    }
+}
+
+fn installs(step: &Value) -> bool {
+    INSTALLING.contains(&name(step).as_str())
+}
+
+/// Why the work must not write to any disk.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Stop {
+    /// Only one disk may be written, and the agent has listed none.
+    NoInventory,
+    /// The disk of the system is not certain.
+    SystemDisk(NoSystemDisk),
+    /// The root volume is not certain among the arrays with these names.
+    RootVolume(NoRootVolume, String),
+    /// No disk fits the hints, or has the smallest size that the agent accepts.
+    NoDisk,
+    /// The agent would choose this remote disk, which another machine may use.
+    Remote(Disk),
+    /// This disk has fewer bytes than are needed.
+    TooSmall(Disk, u64),
+}
+
+impl fmt::Display for Stop {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoInventory => f.write_str(
+                "the deploy agent has listed no disks, so baton cannot find that of the system",
+            ),
+            Self::SystemDisk(cause) => write!(f, "{cause}"),
+            Self::RootVolume(cause, arrays) => write!(
+                f,
+                "{cause}; it has [{arrays}]. Name the root volume with `baton edit NAME --set \
+                 'properties/root_device:={{\"name\": \"/dev/md127\"}}'`, or give up all data with \
+                 `baton release NAME --erase`"
+            ),
+            Self::NoDisk => write!(
+                f,
+                "no disk outside skip_block_devices fits its root device hints, or has 4 GiB; \
+                 {NAME_A_DISK}"
+            ),
+            Self::Remote(disk) => write!(
+                f,
+                "the image would go to {disk}, which another machine may use; {NAME_A_DISK}"
+            ),
+            Self::TooSmall(disk, needed) => write!(
+                f,
+                "the image needs {} MiB, and does not fit {disk}; use a smaller image, or \
+                 {NAME_A_DISK}",
+                needed.div_ceil(1 << 20)
+            ),
+        }
+    }
+}
+
+/// What happens to the disks of one machine.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DiskPlan<'a> {
+    /// The entry of the inventory that gets the image.
+    pub image: Choice<'a>,
+    /// Whether the agent has to be told that disk, because it could choose another one.
+    pub names_image_disk: bool,
+    /// What the agent gets beside the node's own `skip_block_devices`, so that it leaves
+    /// [`NodeRecord::kept_disks`] alone.
+    pub skipped: Vec<Hints>,
+    /// Set if no step may write.
+    pub stop: Option<Stop>,
+}
+
+impl<'a> DiskPlan<'a> {
+    /// Decides by the agent's `inventory`, which is null if it could not be read. `inspected` is
+    /// the inventory of the last inspection; only [`Target::SystemDisk`] needs it.
+    #[must_use]
+    pub fn new(node: &NodeRecord, work: Work, inventory: &'a Value, inspected: &Value) -> Self {
+        let skipped = kept_hints(node, inventory);
+        let (image, names_image_disk, stop) = match known_disk(node, work, inventory, inspected) {
+            Ok(Some(disk)) => (Choice::Disk(disk), true, too_small(disk, work)),
+            Ok(None) if work.target == Target::Nothing => (Choice::Unknown, false, None),
+            Ok(None) => {
+                let (image, stop) = choice_of_agent(node, work, inventory);
+                // Without hints, the agent looks its node up again, and forgets what was skipped.
+                (image, !skipped.is_empty(), stop)
+            }
+            Err(stop) => (Choice::NoDisk, false, Some(stop)),
+        };
+        Self {
+            image,
+            names_image_disk,
+            skipped,
+            stop,
+        }
+    }
+}
+
+/// Returns the disk for the image if baton knows it better than the agent.
+fn known_disk<'a>(
+    node: &NodeRecord,
+    work: Work,
+    inventory: &'a Value,
+    inspected: &Value,
+) -> Result<Option<&'a Value>, Stop> {
+    match work.target {
+        Target::Nothing | Target::NextBoot => Ok(None),
+        Target::Usual => Ok(rebuild_disk(node, inventory)),
+        Target::AfterRaid => Ok(disk_after_raid(node, inventory)),
+        Target::SystemDisk => match find_system_disk(node, inventory, inspected) {
+            Err(cause) if cause != NoSystemDisk::Unrecorded && !inventory["disks"].is_array() => {
+                Err(Stop::NoInventory)
+            }
+            found => found.map(Some).map_err(Stop::SystemDisk),
+        },
+        Target::RootVolume if !inventory["disks"].is_array() => Err(Stop::NoInventory),
+        Target::RootVolume => find_root_volume(node, inventory)
+            .map(Some)
+            .map_err(|cause| {
+                let names = arrays(inventory).filter_map(|array| array["name"].as_str());
+                Stop::RootVolume(cause, Vec::from_iter(names).join(", "))
+            }),
+    }
+}
+
+/// Agents before version 11.3 ignore `is_root_volume`, and take the smallest device.
+fn disk_after_raid<'a>(node: &NodeRecord, inventory: &'a Value) -> Option<&'a Value> {
+    let mut software = volumes(&node.raid_config);
+    software.retain(is_software);
+    if software.iter().any(|one| one["is_root_volume"] == true) {
+        return find_new_root_volume(node, inventory);
+    }
+    let may_be_member = |disk: &Value| {
+        software.iter().any(|volume| {
+            let named = volume["physical_disks"].as_array();
+            named.is_none_or(|named| named.iter().any(|member| may_name(member, disk)))
+        })
+    };
+    rebuild_disk(node, inventory).filter(|disk| !may_be_member(disk))
+}
+
+/// Returns the disk that the agent takes by the hints, if it leaves the kept disks out.
+fn choice_of_agent<'a>(
+    node: &NodeRecord,
+    work: Work,
+    inventory: &'a Value,
+) -> (Choice<'a>, Option<Stop>) {
+    let Some(disks) = inventory["disks"].as_array() else {
+        return (Choice::Unknown, None);
+    };
+    let hints = hints(node);
+    let mut skipped = Vec::from_iter(skip_hints(node).into_iter().map(Value::Object));
+    let remote = match choose(disks, hints.as_ref(), &skipped.clone().into()) {
+        Choice::Disk(disk) if is_kept(node, disk) => Some(Stop::Remote(Disk::of(disk))),
+        _ => None,
+    };
+    let kept = disks.iter().filter(|disk| is_kept(node, disk));
+    skipped.extend(kept.map(|disk| json!({"name": disk["name"]})));
+    let choice = choose(disks, hints.as_ref(), &skipped.into());
+    let stop = match (choice, &hints) {
+        (Choice::NoDisk, _) if remote.is_some() => remote,
+        // The system can be on the remote disk, and the other one can have its data.
+        _ if remote.is_some() && work.target == Target::Usual && node.has_unrecorded_system() => {
+            remote
+        }
+        (Choice::Unknown, _) => None,
+        (_, Some(hints)) if work.target == Target::NextBoot => {
+            mismatch_at_any_boot(node, work, inventory, hints)
+        }
+        (Choice::Disk(disk), _) => too_small(disk, work),
+        // The agent fails by itself, unless a site's hardware manager has other rules.
+        (Choice::NoDisk, _) => work.erases_first.then_some(Stop::NoDisk),
+    };
+    (choice, stop)
+}
+
+/// The disks can change their names and their order until the image is written.
+fn mismatch_at_any_boot(
+    node: &NodeRecord,
+    work: Work,
+    inventory: &Value,
+    hints: &Hints,
+) -> Option<Stop> {
+    let (mut lasting, mut skipped) = (hints.clone(), skip_hints(node));
+    lasting.remove("hctl");
+    skipped.retain(|hints| !hints.contains_key("name") && !hints.contains_key("hctl"));
+    if let Some(name) = lasting.remove("name") {
+        let may_be_array =
+            name.to_string().contains("/dev/md") && arrays(inventory).next().is_some();
+        let name = Hints::from_iter([("name".to_owned(), name)]);
+        if !may_be_array && entries(inventory).all(|disk| matches(disk, &name) == Some(false)) {
+            return Some(Stop::NoDisk);
+        }
+    }
+    let possible = entries(inventory).filter(|disk| {
+        matches(disk, &lasting) != Some(false)
+            && is_skipped(&skipped, disk) != Some(true)
+            && !is_kept(node, disk)
+    });
+    let largest = possible.max_by_key(|disk| disk["size"].as_u64());
+    largest.map_or(Some(Stop::NoDisk), |disk| too_small(disk, work))
+}
+
+fn too_small(disk: &Value, work: Work) -> Option<Stop> {
+    let (size, needed) = (disk["size"].as_u64()?, work.needed_bytes?);
+    (size < needed).then(|| Stop::TooSmall(Disk::of(disk), needed))
+}
+
+#[cfg(test)]
+mod tests;

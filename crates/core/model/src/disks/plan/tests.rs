@@ -1,0 +1,333 @@
+//! Tests of the plan for a machine's disks.
+
+use super::*;
+use crate::disks::{Instances, RemoteDisks, SystemDisk, without_kept_members};
+use crate::ids::{NodeId, WallMs};
+use crate::json::Json;
+use crate::node::provision::ProvisionState;
+use crate::object::{Kind, Object};
+use crate::state::{ClusterState, Stored};
+use std::sync::Arc;
+use uuid::Uuid;
+
+fn to_json(value: &Value) -> Json {
+    Json::from_map(value.as_object().unwrap())
+}
+
+/// Each disk is `name:serial:GiB`. A serial number that begins with `L` is that of a LUN.
+fn inventory(disks: &str) -> Value {
+    let entry = |disk: &str| {
+        let parts = Vec::from_iter(disk.split(':'));
+        json!({
+            "name": format!("/dev/{}", parts[0]), "serial": parts[1],
+            "size": parts[2].parse::<u64>().unwrap() << 30,
+            "tran": if parts[1].starts_with('L') { "fc" } else { "sata" },
+        })
+    };
+    match disks {
+        "" => Value::Null,
+        _ => json!({"disks": Vec::from_iter(disks.split(' ').map(entry))}),
+    }
+}
+
+fn node(number: u128, hints: &Value) -> NodeRecord {
+    let mut node = NodeRecord::new(NodeId(Uuid::from_u128(number)), "ipmi".into(), WallMs(0));
+    node.properties = to_json(&json!({"root_device": hints}));
+    node.serial = number.try_into().unwrap();
+    node
+}
+
+fn record_first(node: &mut NodeRecord, disks: &str) {
+    let system = SystemDisk::of(&inventory(disks)["disks"][0]);
+    node.edit_disks(|record| record.system = Some(system));
+}
+
+/// Returns the disk that the agent is told, `agent` if it chooses, or the kind of the stop.
+fn outcome(node: &NodeRecord, work: Work, today: &str, inspected: &str) -> String {
+    let today = inventory(today);
+    let plan = DiskPlan::new(node, work, &today, &inventory(inspected));
+    match (plan.stop, plan.image) {
+        (Some(Stop::SystemDisk(NoSystemDisk::Unrecorded)), _) => "unrecorded".to_owned(),
+        (Some(Stop::SystemDisk(_) | Stop::RootVolume(..)), _) => "uncertain".to_owned(),
+        (Some(Stop::NoDisk | Stop::NoInventory), _) => "no disk".to_owned(),
+        (Some(Stop::Remote(_)), _) => "remote".to_owned(),
+        (Some(Stop::TooSmall(..)), _) => "too small".to_owned(),
+        (None, Choice::Disk(disk)) if plan.names_image_disk => {
+            disk["name"].as_str().unwrap().replace("/dev/", "")
+        }
+        (None, _) => "agent".to_owned(),
+    }
+}
+
+fn work(target: Target) -> Work {
+    Work {
+        target,
+        ..Work::default()
+    }
+}
+
+#[test]
+fn a_rebuild_writes_the_recorded_disk_unless_it_is_gone_or_a_new_hint_names_another() {
+    let [none, first, second] = [
+        json!({}),
+        json!({"name": "/dev/sda"}),
+        json!({"name": "/dev/sdb"}),
+    ];
+    let [data, size] = [json!({"serial": "B"}), json!({"size": 9})];
+    let (same, swapped) = ("sda:A:9 sdb:B:9", "sda:B:9 sdb:A:9");
+    for (former, hints, today, expected) in [
+        (Some(&none), &none, swapped, "sdb"),
+        (Some(&first), &first, swapped, "sdb"),
+        (Some(&first), &none, swapped, "sdb"),
+        (Some(&none), &size, swapped, "sdb"),
+        // `--keep-data` has ignored this hint.
+        (Some(&data), &data, same, "sda"),
+        (Some(&none), &data, same, "agent"),
+        (Some(&first), &second, same, "agent"),
+        // A record of feature level 8 has no hints.
+        (None, &first, swapped, "sdb"),
+        (None, &second, same, "agent"),
+        (None, &data, same, "agent"),
+        (Some(&none), &none, "sda:NEW:9", "agent"),
+        (Some(&none), &none, "", "agent"),
+    ] {
+        let mut node = node(1, former.unwrap_or(&none));
+        record_first(&mut node, same);
+        if former.is_some() {
+            node.note_system_hints();
+        }
+        node.properties = to_json(&json!({"root_device": hints}));
+        let found = outcome(&node, work(Target::Usual), today, "");
+        assert_eq!(found, expected, "{former:?} {hints} {today}");
+    }
+}
+
+#[test]
+fn a_new_root_volume_is_named_and_beats_the_record() {
+    let volume = |size: Value, level, is_root| json!({"controller": "software", "raid_level": level, "size_gb": size, "is_root_volume": is_root});
+    let mirror = vec![volume("MAX".into(), "1", true)];
+    let second = vec![
+        volume("MAX".into(), "0", true),
+        volume(100.into(), "1", false),
+    ];
+    let no_root = vec![volume("MAX".into(), "1", false)];
+    let mut beside = no_root.clone();
+    beside[0]["physical_disks"] = json!([{"serial": "B"}, {"serial": "C"}]);
+    for (volumes, arrays, expected) in [
+        (&mirror, "md0::479", "md0"),
+        (&mirror, "md127::479", "md127"),
+        (&second, "md0::100 md1::758", "md1"),
+        // The recorded disk is a member now.
+        (&no_root, "md0::479", "agent"),
+        (&beside, "md0::199", "sda"),
+    ] {
+        let mut node = node(1, &json!({}));
+        node.raid_config = to_json(&json!({"logical_disks": volumes}));
+        let today = format!("sda:A:480 sdb:B:480 sdc:C:200 {arrays}");
+        record_first(&mut node, &today);
+        let found = outcome(&node, work(Target::AfterRaid), &today, "");
+        assert_eq!(found, expected, "{volumes:?} {arrays}");
+    }
+}
+
+#[test]
+fn only_the_raid_steps_before_the_image_decide_on_its_disk() {
+    let step = |name: &str| {
+        let (interface, step) = name.split_once('.').unwrap();
+        json!({"interface": interface, "step": step})
+    };
+    let [raid, write, erase] = [
+        "raid.apply_configuration",
+        INSTALLING[0],
+        "deploy.erase_devices",
+    ];
+    for (steps, index, target, erases_first) in [
+        ([raid, write], 0, Target::Nothing, false),
+        ([raid, write], 1, Target::AfterRaid, false),
+        ([write, raid], 0, Target::Usual, false),
+        ([erase, write], 0, Target::Usual, true),
+        ([erase, write], 1, Target::Usual, false),
+    ] {
+        let mut node = node(1, &json!({}));
+        node.driver_internal_info =
+            to_json(&json!({"deploy_steps": steps.map(step), "deploy_step_index": index}));
+        let work = Work::of(&node, Flow::Deploy);
+        assert_eq!(
+            (work.target, work.erases_first),
+            (target, erases_first),
+            "{steps:?}"
+        );
+    }
+}
+
+#[test]
+fn keeping_data_without_a_record_needs_an_identifier_or_an_inspection() {
+    let [none, serial, size] = [json!({}), json!({"serial": "A"}), json!({"size": 9})];
+    for (hints, inspected, today, expected) in [
+        (&none, "", "sda:DATA:9", "unrecorded"),
+        (&size, "", "sda:DATA:9", "unrecorded"),
+        (&none, "sda:A:9 sdb:DATA:20", "sda:DATA:20", "unrecorded"),
+        (&none, "sda:A:9", "sda:DATA:9", "uncertain"),
+        (&serial, "", "sda:DATA:9", "uncertain"),
+        (&serial, "", "sda:DATA:9 sdb:A:9", "sdb"),
+        (&none, "sda:A:9", "sda:DATA:9 sdb:A:9", "sdb"),
+        (&size, "sda:A:9 sdb:DATA:20", "sda:DATA:20 sdb:A:9", "sdb"),
+    ] {
+        let found = outcome(&node(1, hints), work(Target::SystemDisk), today, inspected);
+        assert_eq!(found, expected, "{hints} {inspected} {today}");
+    }
+}
+
+#[test]
+fn only_a_mismatch_that_lasts_until_the_next_boot_stops_a_cleaning() {
+    let today = "sda:A:9 sdb:B:20 md127::30";
+    for (hints, gib, today, expected) in [
+        (json!({"serial": "TYPO"}), 1, today, "no disk"),
+        (json!({"name": "/dev/sdc"}), 1, today, "no disk"),
+        (json!({}), 1, "sda:A:2", "no disk"),
+        (json!({}), 10, today, "too small"),
+        (json!({"serial": "A"}), 10, today, "too small"),
+        (json!({"serial": "B"}), 10, today, "agent"),
+        (json!({}), 9, today, "agent"),
+        // The names can change.
+        (json!({"name": "/dev/sda"}), 10, today, "agent"),
+        (
+            json!({"name": "/dev/sda", "serial": "B"}),
+            1,
+            today,
+            "agent",
+        ),
+        (json!({"name": "/dev/md0"}), 1, today, "agent"),
+        // The agent also knows the serial number with the model before it.
+        (json!({"serial": "SSD_B"}), 1, today, "agent"),
+        (json!({"serial": "TYPO"}), 1, "", "agent"),
+    ] {
+        let work = Work::before_image(Some(gib << 30));
+        assert_eq!(
+            outcome(&node(1, &hints), work, today, ""),
+            expected,
+            "{hints} {gib}"
+        );
+    }
+}
+
+/// Returns a node that has booted the agent, at a site whose other node has shown the LUN `LS`.
+fn booted(hints: &Value, instances: Instances, today: &str) -> NodeRecord {
+    let (mut own, mut other) = (node(1, hints), node(2, &json!({})));
+    own.edit_disks(|record| record.instances = instances);
+    other.set_remote_disks(RemoteDisks::of(&other, &inventory("sdx:LS:5")).decide());
+    let state = ClusterState::restore([Stored::Node(Arc::new(other))]);
+    let today = inventory(today);
+    let remote = RemoteDisks::of(&own, &today).compare_with_records(&state);
+    own.set_remote_disks(remote.decide());
+    own
+}
+
+fn kept(node: &NodeRecord) -> String {
+    let names = node.kept_disks().map(|one| &one.disk.disk.name[5..]);
+    Vec::from_iter(names).join(" ")
+}
+
+#[test]
+fn a_remote_disk_is_kept_unless_it_is_the_machines_own() {
+    use Instances::{Former, Never, Present};
+    let [none, shared, name] = [
+        json!({}),
+        json!({"serial": "LS"}),
+        json!({"name": "/dev/sdb"}),
+    ];
+    let large = json!({"size": ">= 4"});
+    for (hints, instances, today, expected, image) in [
+        (&none, Never, "sda:A:9 sdb:L1:5", "sdb", "sda"),
+        (&none, Former, "sda:A:9 sdb:L1:5", "", "agent"),
+        (&none, Former, "sda:A:9 sdb:LS:5 sdc:LS:5", "sdb sdc", "sda"),
+        (&large, Former, "sda:LS:5 sdb:A:9", "sda", "sdb"),
+        (
+            &none,
+            Never,
+            "sda:A:9 sdb:LS:5 md127::5",
+            "sdb md127",
+            "sda",
+        ),
+        // It boots from a SAN.
+        (&shared, Never, "sda:A:9 sdb:LS:5", "", "agent"),
+        (&none, Never, "sda:LS:5 sdb:LS:5", "", "agent"),
+        (
+            &none,
+            Never,
+            "sda:LS:5 sdb:L1:9 sdc:L2:20",
+            "sda sdc",
+            "sdb",
+        ),
+        (&name, Never, "sda:A:9 sdb:L1:5", "", "agent"),
+        (&name, Never, "sda:A:9 sdb:LS:5", "sdb", "remote"),
+        // Either disk can have the system of an adopted machine.
+        (&none, Present, "sda:A:9 sdb:LS:5", "sdb", "remote"),
+    ] {
+        let node = booted(hints, instances, today);
+        let found = (kept(&node), outcome(&node, work(Target::Usual), today, ""));
+        assert_eq!((&*found.0, &*found.1), (expected, image), "{hints} {today}");
+    }
+}
+
+#[test]
+fn an_inspection_from_before_the_upgrade_shows_a_shared_disk() {
+    let (mut own, mut other) = (node(1, &json!({})), node(2, &json!({})));
+    own.edit_disks(|record| record.instances = Instances::Former);
+    other.provision_state = ProvisionState::Active;
+    let inspection = Object {
+        body: to_json(&json!({"inventory": inventory("sda:LS:5")})).into(),
+        ..Object::new(Kind::Inventory, other.id.0, WallMs(0))
+    };
+    let state = ClusterState::restore([
+        Stored::Node(other.into()),
+        Stored::Object(inspection.into()),
+    ]);
+    let today = inventory("sda:A:9 sdb:LS:5 sdc:L1:5");
+    let remote = RemoteDisks::of(&own, &today).compare_with_inspections(&state);
+    own.set_remote_disks(remote.decide());
+    assert_eq!(kept(&own), "sdb");
+}
+
+#[test]
+fn the_agent_skips_a_kept_disk_with_its_partitions_and_no_other() {
+    let today = "sda:LS:5 sdaa:A:9";
+    let node = booted(&json!({}), Instances::Former, today);
+    let skipped = |today: &str| {
+        let today = inventory(today);
+        json!(DiskPlan::new(&node, Work::default(), &today, &Value::Null).skipped)
+    };
+    assert_eq!(
+        skipped(today),
+        json!([{"serial": "LS"}, {"name": "/dev/sda"}])
+    );
+    assert_eq!(
+        skipped("sda:A:9 sdb:LS:5"),
+        json!([{"serial": "LS"}, {"name": "/dev/sdb"}, {"name": "<in> /dev/sdb"}])
+    );
+    assert_eq!(skipped(""), json!([{"serial": "LS"}]));
+}
+
+#[test]
+fn a_software_raid_gets_no_kept_member() {
+    let today = "sda:LS:5 sdb:A:5 sdc:B:5";
+    let node = booted(&json!({}), Instances::Former, today);
+    let (local, size) = (
+        json!([{"serial": "A"}, {"serial": "B"}]),
+        json!({"size": 5}),
+    );
+    for (members, expected) in [
+        (Value::Null, Some(&local)),
+        (local.clone(), Some(&local)),
+        (json!([size, size]), Some(&local)),
+        (json!([size, size, size]), None),
+    ] {
+        let config =
+            json!({"logical_disks": [{"controller": "software", "physical_disks": members}]});
+        let made = without_kept_members(&node, config, &inventory(today)).ok();
+        let made = made
+            .as_ref()
+            .map(|made| &made["logical_disks"][0]["physical_disks"]);
+        assert_eq!(made, expected, "{members}");
+    }
+}
