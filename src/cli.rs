@@ -71,7 +71,7 @@ enum Command {
   sudo baton setup --backup
 
   # Restore the site on a new host, after you have stopped all old conductors.
-  sudo baton setup --restore site.backup --key backup.key --protect-all")]
+  sudo baton setup --restore site.backup --key backup.key")]
     Setup(Box<SetupArgs>),
     /// Run one conductor until SIGTERM or Ctrl-C.
     Run {

@@ -54,14 +54,14 @@ pub(crate) enum ClusterCommand {
     /// `baton setup --backup`, use `baton setup --restore`.
     #[command(after_help = "Example:
   # Restore the records, after you have stopped all conductors of the old cluster.
-  sudo cat /var/tmp/baton.backup | sudo -u baton baton cluster restore --protect-all -")]
+  sudo cat /var/tmp/baton.backup | sudo -u baton baton cluster restore -")]
     Restore {
         #[command(flatten)]
         config: ConfigArgs,
         /// The file from `baton cluster backup`, or `-` for standard input.
         file: PathBuf,
-        /// Protect all machines that were free in the backup, also those that are off.
-        #[arg(long)]
+        /// Has no effect: each restore protects all machines that were free in the backup.
+        #[arg(long, hide = true)]
         protect_all: bool,
     },
     /// Print a new encryption key, for the file that `encryption_key_file` names.
@@ -127,11 +127,9 @@ pub(crate) async fn run(command: ClusterCommand) -> anyhow::Result<()> {
     let text = match command {
         ClusterCommand::Init(args) => init(&args.load()?).await? + &args.start(),
         ClusterCommand::Join { config, via } => join(&config.load()?, via).await? + &config.start(),
-        ClusterCommand::Restore {
-            config,
-            file,
-            protect_all,
-        } => restore(&config.load()?, &file, protect_all).await? + &config.start(),
+        ClusterCommand::Restore { config, file, .. } => {
+            restore(&config.load()?, &file).await? + &config.start()
+        }
         ClusterCommand::Key => new_key(),
         ClusterCommand::Certs {
             hosts,
@@ -186,22 +184,16 @@ async fn join(config: &Config, given: Vec<String>) -> anyhow::Result<String> {
     ))
 }
 
-async fn restore(config: &Config, file: &Path, protects_all: bool) -> anyhow::Result<String> {
+async fn restore(config: &Config, file: &Path) -> anyhow::Result<String> {
     let from: Box<dyn Read + Send> = match File::open(file) {
         Err(_) if file == Path::new("-") => Box::new(std::io::stdin()),
         opened => Box::new(opened.with_context(|| format!("could not open {}", file.display()))?),
     };
     let options = Options::from_config(config)?;
     let address = options.address.clone();
-    let restored = Cluster::restore(
-        options,
-        clocks::env(),
-        &EngineRules,
-        protects_all,
-        BufReader::new(from),
-    )
-    .await
-    .with_context(|| format!("{} was not restored", file.display()))?;
+    let restored = Cluster::restore(options, clocks::env(), &EngineRules, BufReader::new(from))
+        .await
+        .with_context(|| format!("{} was not restored", file.display()))?;
     if !restored.users.is_empty() {
         output::warn(&format!(
             "the tokens of these users work as they did at the time of the backup: {}. Repeat each \
@@ -213,7 +205,7 @@ async fn restore(config: &Config, file: &Path, protects_all: bool) -> anyhow::Re
         "created cluster {} from a backup that {} made of cluster {}, up to log entry {}, with {} nodes\nits only \
          member is conductor {} ({}) at {address}\nmake sure that no conductor of the old cluster is running: both \
          clusters would control the same machines\nall changes since the backup are lost: stop the services that \
-         send requests, such as Nova and Metal3\nfree machines that may be in use wait in \
+         send requests, such as Nova and Metal3\nmachines that were free may be in use, and wait in \
          `baton corrections`; check the other nodes yourself, as docs/how-to/backup.md describes\nadd others with: baton cluster join --via {address}\n",
         restored.cluster,
         restored.by,

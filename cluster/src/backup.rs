@@ -28,7 +28,6 @@ use crate::storage::{Base, LockedStorage, NewIdentity, blocking};
 use baton_model::apply::leave_backup;
 use baton_model::env::Env;
 use baton_model::ids::{ConductorId, LogIndex};
-use baton_model::node::power::PowerState;
 use baton_model::port::work::WorkRules;
 use baton_model::state::{ClusterState, Stored};
 use serde::{Deserialize, Serialize};
@@ -223,17 +222,12 @@ fn frame(from: &mut impl Read) -> Result<BackupRec, BackupError> {
 }
 
 /// Returns what the new cluster gets for a record of the backup.
-fn restored(record: Stored, rules: &dyn WorkRules, protects_all: bool) -> Option<Stored> {
+fn restored(record: Stored, rules: &dyn WorkRules) -> Option<Stored> {
     match record {
         // The new cluster has other conductors, and the power events for Nova are out of date.
         Stored::Conductor(..) | Stored::Drained(_) | Stored::Outbox(_) => None,
         Stored::Node(mut node) => {
-            let record = Arc::make_mut(&mut node);
-            leave_backup(record, rules);
-            if let Some(held) = record.held.as_mut().filter(|_| protects_all) {
-                // Only a machine that was off in the backup is freed by its first read.
-                held.expected = PowerState::On;
-            }
+            leave_backup(Arc::make_mut(&mut node), rules);
             Some(Stored::Node(node))
         }
         Stored::Rollout(rollout) => Some(Stored::Rollout(rollout.after_restore())),
@@ -248,7 +242,6 @@ fn read(
     vault: &LockedStorage,
     opening: &mut Opening,
     rules: &dyn WorkRules,
-    protects_all: bool,
 ) -> Result<Content, ClusterError> {
     let damaged = |text: &str| Err(BackupError::Damaged(text.to_owned()).into());
     let values = opening.values.clone();
@@ -277,7 +270,7 @@ fn read(
                 for record in part {
                     records += 1;
                     crc.update(&record.0);
-                    if let Some(record) = restored(open(&record.0)?, rules, protects_all) {
+                    if let Some(record) = restored(open(&record.0)?, rules) {
                         state.load(offload(&state, &opening.values, &record).unwrap_or(record));
                     }
                 }
@@ -325,7 +318,6 @@ impl Cluster {
         options: Options,
         env: Env,
         rules: &'static dyn WorkRules,
-        protects_all: bool,
         from: impl Read + Send + 'static,
     ) -> Result<Restored, ClusterError> {
         let vault = LockedStorage::lock(&options).await?;
@@ -334,7 +326,7 @@ impl Cluster {
         blocking(move || {
             vault.make(&options.host_name, &env, |opening| {
                 Ok(new_cluster(
-                    read(from, &vault, opening, rules, protects_all)?,
+                    read(from, &vault, opening, rules)?,
                     member,
                     &env,
                 ))

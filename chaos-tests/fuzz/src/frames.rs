@@ -145,7 +145,7 @@ fn restore(backup: Vec<u8>) {
         entropy: Arc::new(Fixed),
     };
     let (rules, backup) = (&baton_engine::EngineRules, Cursor::new(backup));
-    drop(RUNTIME.block_on(Cluster::restore(options, env, rules, false, backup)));
+    drop(RUNTIME.block_on(Cluster::restore(options, env, rules, backup)));
 }
 
 /// Returns the golden files, the records in the backups of all releases, and empty messages.

@@ -36,7 +36,11 @@ pub(super) fn run(script: &mut Script<'_>) -> Result<(), String> {
         script.kills || script.world.is_whole()
     })?;
     script.kills = true;
+    // Only an operator can tell a free machine from one that its user has stopped.
     let free = &all - &in_use;
+    expect("allocated", &script.recorded(is_allocated), &Nodes::new())?;
+    let accept = |node| ClientRequest::Corrections(CorrectionsCommand::Accept(vec![node]));
+    script.request_until(&free, accept, |node| node.held.is_none())?;
     script.request_until(&free, |_| ClientRequest::Provide, is_available)?;
     script.request_until(&free, |_| ClientRequest::Allocate, is_allocated)?;
     claim(script, &all);
@@ -49,7 +53,6 @@ pub(super) fn run(script: &mut Script<'_>) -> Result<(), String> {
     let awaiting = script.recorded(|node| node.awaiting_decision().is_some() && node.maintenance);
     expect("awaiting a decision", &awaiting, &in_use)?;
 
-    let accept = |node| ClientRequest::Corrections(CorrectionsCommand::Accept(vec![node]));
     script.request_until(&in_use, accept, |node| node.held.is_none())?;
     expect(
         "commanded",

@@ -47,7 +47,7 @@ impl World {
             .build();
         let restore = async {
             let env = clock::env(self.now, 0, self.randomness.child("restore"));
-            Cluster::restore(options, env, &EngineRules, false, Cursor::new(backup)).await
+            Cluster::restore(options, env, &EngineRules, Cursor::new(backup)).await
         };
         let restored = runtime
             .map_err(|error| error.to_string())?

@@ -68,7 +68,6 @@ async fn a_backup_of_a_running_cluster_becomes_a_new_cluster_with_every_node() {
         target(&data, &address),
         env(8),
         &EngineRules,
-        false,
         std::io::Cursor::new(backup.clone()),
     )
     .await
@@ -89,7 +88,6 @@ async fn a_backup_of_a_running_cluster_becomes_a_new_cluster_with_every_node() {
         target(&data, &address),
         env(8),
         &EngineRules,
-        false,
         std::io::Cursor::new(backup),
     )
     .await;
@@ -126,7 +124,7 @@ async fn conductors_of_a_cluster_that_was_replaced_stop_and_keep_their_data() {
         dir.path().join("restored"),
         old.addresses[&ConductorId(3)].clone(),
     );
-    Cluster::restore(target(&data, &address), env(8), &EngineRules, false, backup)
+    Cluster::restore(target(&data, &address), env(8), &EngineRules, backup)
         .await
         .unwrap();
     let leader = old.leader().await;
@@ -179,7 +177,6 @@ async fn a_backup_that_was_cut_or_changed_is_refused_and_leaves_nothing() {
             target(&data, "127.0.0.1:1"),
             env(8),
             &EngineRules,
-            false,
             std::io::Cursor::new(bytes),
         )
         .await
@@ -289,7 +286,6 @@ async fn with_a_key_no_password_is_on_disk_and_the_key_can_be_replaced() {
             options,
             env(8),
             &EngineRules,
-            false,
             std::io::Cursor::new(backup.clone()),
         )
     };

@@ -322,7 +322,7 @@ async fn values_arrive_in_snapshots_and_backups() {
 
     let address = address();
     let target = || options("new", Storage::Directory(dir.path().join("new")), &address);
-    Cluster::restore(target(), env(8), &EngineRules, false, backup)
+    Cluster::restore(target(), env(8), &EngineRules, backup)
         .await
         .unwrap();
     let cluster = start(target(), 9).await.unwrap();
@@ -443,7 +443,7 @@ async fn without_a_good_copy_only_the_damaged_field_fails() {
     cluster.shutdown().await;
     let address = address();
     let target = || options("new", Storage::Directory(dir.path().join("new")), &address);
-    Cluster::restore(target(), env(8), &EngineRules, false, backup)
+    Cluster::restore(target(), env(8), &EngineRules, backup)
         .await
         .unwrap();
     let cluster = start(target(), 9).await.unwrap();
@@ -666,7 +666,7 @@ async fn the_migration_waits_for_disk_space_and_survives_power_cuts() {
     let (disk, address) = (MemDisk::default(), address());
     let target = || options("new", Storage::Memory(disk.clone()), &address);
     let backup = Cursor::new(old_backup(NODES));
-    Cluster::restore(target(), env(8), &EngineRules, false, backup)
+    Cluster::restore(target(), env(8), &EngineRules, backup)
         .await
         .unwrap();
     disk.set_available_bytes(10 << 20);

@@ -500,7 +500,7 @@ fn a_bond_is_used_and_the_preview_names_hints_and_networks_that_do_not_fit() {
 
 #[test]
 #[ignore = "needs programs"]
-fn a_restore_can_also_protect_machines_that_are_off() {
+fn a_restore_also_protects_machines_that_are_off() {
     let mut site = Rehearsal::enroll("--ipmi 1 --redfish 1 --step-ms 50");
     let (deploy, setup) = (site.shown("baton deploy"), "baton setup --dir site");
     site.succeeds(&format!("baton power off rack=r1 --yes {CONFIG}"));
@@ -508,9 +508,7 @@ fn a_restore_can_also_protect_machines_that_are_off() {
         "{setup} --backup && cp site/backups/*.backup saved"
     ));
     site.conductor = None;
-    site.succeeds(&format!(
-        "rm -r site/data && {setup} --restore saved --protect-all"
-    ));
+    site.succeeds(&format!("rm -r site/data && {setup} --restore saved"));
     site.start_conductor();
     eventually("the first reads", || {
         site.nodes()
@@ -537,7 +535,10 @@ fn no_deployment_overwrites_a_system_that_is_newer_than_the_restored_backup() {
     ));
     site.succeeds(&deploy);
     site.conductor = None;
-    site.succeeds(&format!("rm -r site/data && {setup} --restore saved"));
+    // The manual of 0.8.0 shows this option.
+    site.succeeds(&format!(
+        "rm -r site/data && {setup} --restore saved --protect-all"
+    ));
     site.start_conductor();
 
     let refused = |site: &Rehearsal| {

@@ -90,7 +90,6 @@ excuses! {
     CommandOnItsWay: "A command that is already on its way to the BMC can still arrive",
     NoForce: "`force_power_state_during_sync` is on",
     MaintenanceOrHold: "the node is neither in maintenance nor held",
-    FreeInBackup: "a machine counts as free if it is off, and was free and off in the backup",
     OlderStep: "An older deployment can finish its running step",
     UnhealthyMachine: "A healthy machine without a protection obeys power requests",
     OutOfReach: "The BMC responds",

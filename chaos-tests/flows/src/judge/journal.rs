@@ -113,10 +113,7 @@ impl Judge {
         self.must_be_on.take_if(|_| !is_commanded);
         (self.seen.may_install, self.has_older_installation) = (false, false);
         match edge {
-            Edge::Off => {
-                (self.stop_due, self.lacks_command) = (None, false);
-                self.forget_system_if_free();
-            }
+            Edge::Off => (self.stop_due, self.lacks_command) = (None, false),
             Edge::On => self.expect_repetition(),
             Edge::Reset => {}
         }

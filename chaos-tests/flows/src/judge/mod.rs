@@ -17,7 +17,6 @@ pub use request::{Promised, Request, Sender, Shown};
 
 use account::{Account, Level};
 use baton_model::env::Mono;
-use baton_model::node::power::PowerState;
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::ProvisionState;
 use std::hash::{Hash, Hasher};
@@ -51,8 +50,8 @@ pub struct Judge {
     is_in_use: bool,
     /// Whether a step that installs a system has begun before the erasure was accepted.
     has_older_installation: bool,
-    /// After a restore: whether the backup shows the machine as off.
-    restored_as_off: Option<bool>,
+    /// Whether a backup was restored, and nobody has decided about the machine since.
+    is_restored: bool,
     /// Whether nothing has happened since [`Self::at_rest`].
     is_at_rest: bool,
     /// The power state that a healthy machine without a protection must reach.
@@ -144,7 +143,7 @@ impl Judge {
             && !shown.any(|kind| matches!(kind, ProtectionKind::Fault(_)))
             && !self.seen.is_wet
             && self.obstacle.is_none()
-            && self.restored_as_off.is_none()
+            && !self.is_restored
             && self.shown.0.provision_state == ProvisionState::Active
     }
 
@@ -162,10 +161,10 @@ impl Judge {
                 *self.account.promises.level(Promised::Erasure) = Level::Acknowledged;
             }
             // The operator says that the machine is free.
-            Request::Accept | Request::EndMaintenance if self.restored_as_off.is_some() => {
+            Request::Accept | Request::EndMaintenance if self.is_restored => {
                 // The maintenance of a restore begins only with the first read.
                 let has_ended = request == Request::Accept || self.shown.0.power_state.is_some();
-                self.restored_as_off.take_if(|_| has_ended);
+                self.is_restored = !has_ended;
                 self.is_in_use = false;
             }
             _ => {}
@@ -210,7 +209,7 @@ impl Judge {
     pub fn shown(&mut self, shown: Shown) {
         let before = self.shown.0.provision_state;
         if (before, shown.provision_state) == (ProvisionState::Deploying, ProvisionState::Active) {
-            (self.is_in_use, self.restored_as_off) = (true, None);
+            (self.is_in_use, self.is_restored) = (true, false);
             let is_owed = self.account.holds(Promised::Erasure);
             self.require(!is_owed, Guarantee::ErasureIsDone);
         }
@@ -220,15 +219,6 @@ impl Judge {
             self.seen.end_reboot();
         }
         self.shown.0 = shown;
-        self.forget_system_if_free();
-    }
-
-    /// baton cannot tell a system that is switched off from the free machine of its backup.
-    fn forget_system_if_free(&mut self) {
-        let is_unread = self.restored_as_off == Some(true) && self.shown.0.power_state.is_none();
-        if is_unread && !self.seen.is_on && std::mem::take(&mut self.is_in_use) {
-            self.count(Excuse::FreeInBackup);
-        }
     }
 
     /// Notes that an allocation has chosen the node. Its deployment must not be known to fail.
@@ -263,7 +253,7 @@ impl Judge {
         }
         (self.account, self.seen.has_shown_leak) = (Account::default(), false);
         self.account.promises = promises;
-        self.restored_as_off = Some(in_backup.power_state == Some(PowerState::Off));
+        self.is_restored = true;
         // The backup's state is no end of a deployment.
         self.shown.0.provision_state = in_backup.provision_state;
     }

@@ -167,9 +167,8 @@ pub struct SetupArgs {
     /// With `--restore`: a copy of the site's `backup.key`. Default: the `backup.key` of this host.
     #[arg(long, value_name = "FILE", requires = "restore")]
     key: Option<PathBuf>,
-    /// With `--restore`: protect all machines that were free in the backup, also those that are
-    /// off.
-    #[arg(long, requires = "restore")]
+    /// Has no effect: each restore protects all machines that were free in the backup.
+    #[arg(long, requires = "restore", hide = true)]
     protect_all: bool,
     /// Delete the records, audit log, keys and images of this conductor, and disable its services.
     /// Stop the conductor first. The backups stay, but a restore needs your own copy of
@@ -392,7 +391,7 @@ pub async fn run(
             .with_context(|| format!("could not remove {}", left.display()))?;
     }
     if let Some(backup) = invitation.as_mut().filter(|_| site.is_restoring) {
-        services::restore_cluster(&mut backup.rest, &layout, args.protect_all)?;
+        services::restore_cluster(&mut backup.rest, &layout)?;
         site.is_restoring = false;
         site.save(&layout)?;
     } else if !layout::is_member(&config.cluster.data_dir) {

@@ -177,17 +177,9 @@ pub(super) fn enter_cluster(site: &Site, config: &Config, layout: &Layout) -> an
 }
 
 /// Creates a cluster from the `records` of a backup.
-pub(super) fn restore_cluster(
-    records: &mut impl Read,
-    layout: &Layout,
-    protects_all: bool,
-) -> anyhow::Result<()> {
-    let option = protects_all.then_some("--protect-all");
-    feed(
-        cluster_as_user("restore", layout)?.args(option).arg("-"),
-        records,
-    )
-    .context("the records were not restored; correct this, and repeat the command")?;
+pub(super) fn restore_cluster(records: &mut impl Read, layout: &Layout) -> anyhow::Result<()> {
+    feed(cluster_as_user("restore", layout)?.arg("-"), records)
+        .context("the records were not restored; correct this, and repeat the command")?;
     output::print("restored the records");
     Ok(())
 }

@@ -114,7 +114,7 @@ pub(super) fn update_hold(old: &NodeRecord, record: &mut NodeRecord) {
     match record.power_state {
         _ if record.is_protected_by(Kind::Restore) => {}
         None => {}
-        // A machine that is on can run a system, even if it was on in the backup too.
+        // Only a restore by 0.8.0 or older has left a hold that expects `Off`.
         Some(PowerState::Off) if held.expected == PowerState::Off => record.held = None,
         Some(_) => record.protect(Kind::Restore, None),
     }

@@ -15,20 +15,21 @@ use crate::compat::texts;
 use crate::machine::Flow;
 
 impl Held {
-    /// Returns the hold for a node that had no system in the backup that is being restored. The
-    /// hold ends if the machine was off then, and the first read of the BMC finds it off.
+    /// Returns the hold for a node that had no system in the backup that is being restored. No
+    /// power state shows that the machine is still free: its user can have stopped it.
     pub(crate) fn after_restore(node: &NodeRecord) -> Option<Self> {
+        // `apply` ends a hold that expects `Off` as soon as the machine is found off.
+        let expected = PowerState::On;
         if node.is_held_for(HoldReason::Restore) {
-            return node.held.as_deref().cloned();
+            let held = node.held.as_deref().cloned();
+            return held.map(|held| Self { expected, ..held });
         }
         // `baton deploy` repeats a failed deployment unless it has an instance.
         let state = node.provision_state;
         let is_free = matches!(state, Available | Manageable)
             || node.instance_uuid.is_none()
                 && (state.is_vacant() || Flow::of(state) == Some(Flow::Deploy));
-        let expected = node.power_state.filter(|state| *state != PowerState::Error);
         let since = node.updated_at.unwrap_or(node.created_at);
-        let expected = expected.unwrap_or(PowerState::Off);
         is_free.then(|| Self::new(expected, HoldReason::Restore, since))
     }
 }

@@ -566,16 +566,19 @@ pub(super) fn deploy_refusal(world: &World) -> String {
 }
 
 #[test]
-fn a_restored_machine_is_free_after_a_read_that_agrees_with_the_backup() {
+fn a_restored_machine_that_is_off_is_free_only_after_its_acceptance() {
     let mut world = restored(PowerReading::Off);
     assert!(deploy_refusal(&world).contains("has not been read since"));
-    world.advance(SECOND);
+    world.advance(SECOND * 3600);
+    assert!(deploy_refusal(&world).contains("may have been deployed since"));
+    world.decide(CorrectionsCommand::Accept(vec![NODE]));
     assert_eq!(world.record().held, None);
     assert!(!world.record().maintenance);
+    assert_eq!(world.commands, Vec::new());
 }
 
 #[test]
-fn a_restored_machine_that_differs_waits_for_an_operator() {
+fn a_restored_machine_that_runs_waits_for_an_operator() {
     let releases: [Event; 2] = [
         |world| world.decide(CorrectionsCommand::Accept(vec![NODE])),
         |world| {
