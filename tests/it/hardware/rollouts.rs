@@ -4,6 +4,7 @@
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
 use crate::support::browser::Browser;
+use crate::support::namespace::Namespace;
 use crate::support::{BATON, Dev, Running, Timers, eventually, exchange, get, reaches};
 use serde_json::{Value, json};
 use std::process::Command;
@@ -51,6 +52,33 @@ fn expect(mut command: Command, code: i32, wanted: &str) {
     let printed = printed.split_whitespace().collect::<Vec<_>>().join(" ");
     assert_eq!(out.status.code(), Some(code), "{printed}");
     assert!(printed.contains(wanted), "{printed}");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_baseline_cleans_the_host_of_a_conductor_only_by_its_name() {
+    const MAC: &str = "02:00:5e:00:53:01";
+    let (data, namespace) = (
+        tempfile::tempdir().expect("a directory"),
+        Namespace::enter_new(),
+    );
+    namespace.ip(&[
+        &format!("link add lan address {MAC} up type veth peer name switch"),
+        "address add 192.0.2.1/24 dev lan",
+    ]);
+    let dev = Dev::start_with(2, data.path(), &["--redfish=2"]);
+    define_baseline(&dev);
+    let port = json!({"node_ident": name(0), "address": MAC});
+    send(&dev, "POST", "/v1/ports", &port);
+    eventually("the conductors to report their cards", || {
+        let preview = get(dev.admin(3), "/admin/v1/bulk/release?select=sim-*")?;
+        (preview["skipped"] == 1).then_some(())
+    });
+    for (select, machines) in [("sim-*", "sim-00001"), ("sim-00000", "sim-00000")] {
+        let line = format!("baseline --apply CUSTOM_WEB {select} --dry-run");
+        let wanted = format!("machines: {machines} available nodes");
+        expect(command(&dev, 3, &line), 0, &wanted);
+    }
 }
 
 #[test]

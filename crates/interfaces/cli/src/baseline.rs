@@ -206,6 +206,18 @@ impl AdminClient {
         unread
     }
 
+    /// Returns the selected nodes without the hosts of conductors, if there are such hosts. The
+    /// preview that this reads also refuses a pattern that fits a UUID by chance.
+    async fn erasable(&self, select: &str) -> Result<Option<BTreeSet<String>>, ClientError> {
+        let query = wire::SelectQuery {
+            select: select.into(),
+            limit: None,
+        };
+        let path = with_query("/admin/v1/bulk/deploy", &query);
+        let preview: wire::BulkPreview = self.fetch(&path).await?;
+        Ok((preview.skipped > 0).then(|| preview.names.into_iter().collect()))
+    }
+
     /// Prints the differences and, with `--apply`, applies the baseline.
     pub(super) async fn baseline(
         &self,
@@ -221,15 +233,10 @@ impl AdminClient {
             Impact::Reads
         };
         let select = selector(&args.select, impact)?;
-        if impact == Impact::Erases && select.contains('*') {
-            // This preview refuses a pattern that fits a UUID by chance.
-            let query = wire::SelectQuery {
-                select: select.clone(),
-                limit: Some(0),
-            };
-            self.get(&with_query("/admin/v1/bulk/deploy", &query))
-                .await?;
-        }
+        let erasable = match impact {
+            Impact::Erases => self.erasable(&select).await?,
+            _ => None,
+        };
         let runbook = args.apply.as_deref().or(args.runbook.as_deref());
         let mut nodes = self.selected(&select, warn).await?;
         let mut raw = self.compare(runbook, &select).await?;
@@ -265,6 +272,19 @@ impl AdminClient {
             [] => "no runbook is a baseline; mark one with `baremetal runbook set RUNBOOK --extra baseline=true`".to_owned(),
             _ => all.iter().map(describe).collect::<Vec<_>>().join("\n\n"),
         });
+        if let Some(erasable) = erasable {
+            // An active node gets a service, which keeps its system.
+            nodes.retain(|node| {
+                let is_kept = node.state == "active" || erasable.contains(&*node.name);
+                if !is_kept {
+                    warn(&format!(
+                        "{} is the host of a conductor, and is left out unless you name it",
+                        node.name
+                    ));
+                }
+                is_kept
+            });
+        }
         if args.apply.is_some() {
             self.apply_baseline(args, &only(report)?, as_of, nodes, &unread, print)
                 .await?;

@@ -1,7 +1,7 @@
 //! What the plan of a deployment refuses, and what only gets a warning.
 
 use crate::admin::{CONDUCTOR_ADDRESS, CONDUCTOR_MAC, admin, get};
-use crate::bulk::names;
+use crate::bulk::{names, post};
 use crate::deploy::{KEY, deploy, verbs};
 use crate::world::World;
 use baton_model::command::NodeChange;
@@ -113,7 +113,7 @@ async fn a_static_address_that_is_in_use_gets_a_warning_in_any_notation() {
 }
 
 #[tokio::test]
-async fn the_host_of_a_conductor_is_deployed_only_by_its_name() {
+async fn the_host_of_a_conductor_is_erased_only_by_its_name() {
     let world = World::new();
     world.enroll("web-1").await;
     let host = world.enroll("web-2").await;
@@ -122,12 +122,20 @@ async fn the_host_of_a_conductor_is_deployed_only_by_its_name() {
         .post("/v1/ports", json!({"node_uuid": host, "address": mac}))
         .await
         .expect(201);
-    let preview = get(&admin(&world), "/admin/v1/bulk/deploy?select=web-*").await;
-    assert_eq!(preview["names"], json!(["web-1"]));
+    for action in ["deploy", "erase"] {
+        let path = format!("/admin/v1/bulk/{action}?select=");
+        let preview = get(&admin(&world), &format!("{path}web-*")).await;
+        assert_eq!(preview["names"], json!(["web-1"]), "{action}");
+        let warning = preview["warning"].to_string();
+        assert!(warning.contains("web-2 is the host of the conductor c1"));
+        let named = get(&admin(&world), &format!("{path}web-1,web-2")).await;
+        assert_eq!(named["names"], json!(["web-1", "web-2"]), "{action}");
+    }
+    let body = json!({"select": "web-*", "dry_run": true});
+    let (_, lines) = post(&world, "release", None, body).await;
     assert!(
-        preview["warning"]
-            .to_string()
-            .contains("web-2 is the host of the conductor c1")
+        lines.contains("web-1") && !lines.contains("web-2"),
+        "{lines}"
     );
     assert_eq!(
         deploy(&world, "web-*", json!({"image": "https://h/one"})).await["done"],

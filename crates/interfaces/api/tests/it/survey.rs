@@ -1,4 +1,4 @@
-//! What a deployment learns from the BMCs before it touches a machine.
+//! What an action learns from the BMCs before it touches a machine.
 
 use crate::admin::{CONDUCTOR_MAC, admin};
 use crate::bulk::post;
@@ -99,6 +99,35 @@ async fn the_host_of_a_conductor_is_spared_also_without_a_port() {
             !is_shared,
             "{lines}"
         );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_release_spares_the_host_of_a_conductor_also_without_a_port() {
+    let mac = CONDUCTOR_MAC.map(|byte| format!("{byte:02x}")).join(":");
+    let with_card = CallResponse::Inventory(Box::new(Inventory {
+        ports: vec![mac.as_str().into()],
+        ..Inventory::default()
+    }));
+    for (action, select, is_spared) in [
+        ("release", "m*", true),
+        ("erase", "m*", true),
+        ("release", "m0,m1", false),
+    ] {
+        let world = World::new();
+        let host = node(&world, "m0", Some(with_card.clone())).await;
+        let other = node(&world, "m1", None).await;
+        let body = json!({"select": select, "failures": 9});
+        let (_, lines) = post(&world, action, None, body).await;
+        let requests = world.owner.requests.lock().expect("not poisoned");
+        let has_begun = |wanted| {
+            requests.iter().any(|(node, _, request)| {
+                *node == wanted && matches!(request, NodeRequest::Provision { .. })
+            })
+        };
+        assert!(has_begun(other), "{action}: {lines}");
+        assert_eq!(!has_begun(host), is_spared, "{action}: {lines}");
+        assert!(lines.contains("host of the conductor c1"), "{lines}");
     }
 }
 

@@ -1,7 +1,8 @@
 //! Checks the request for a deployment. No machine is touched before the image is verified.
 
+use super::blocking;
+use super::conductor_hosts::spare_by_cards;
 use super::survey::ask;
-use super::{blocking, is_named, left_out};
 use crate::admin::caller::Caller;
 use crate::admin::error::AdminError;
 use crate::admin::rollouts::create;
@@ -9,9 +10,8 @@ use crate::admin::typed::{JsonBody, JsonReply, JsonResult};
 use baton_admin_types::{BulkQuery, BulkRequest, UserData, UserDataWarnings};
 use baton_fleet::backend::Backend as _;
 use baton_fleet::bulk::{AT_ONCE_MAX, Operation};
-use baton_fleet::kinds::deploy::{self, ConductorHosts, Deploy};
+use baton_fleet::kinds::deploy::{self, Deploy};
 use baton_fleet::places::{Widening, take_turns};
-use baton_model::boot_report::has_port;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
@@ -156,41 +156,6 @@ impl Checked {
         ask(&caller.admin, nodes, Call::Identify, keep).await
     }
 
-    /// Returns the hosts of conductors that are left out, among the nodes without a port. The
-    /// preview has left out the others.
-    async fn conductor_hosts(&self, caller: &Caller, operation: &Operation<NodeId>) -> Vec<NodeId> {
-        let state = caller.admin.ports.state.copy();
-        let nodes = self.nodes_with(|node| {
-            PowerDriver::of(node) == PowerDriver::Redfish && !has_port(&state, node)
-        });
-        let keep = |response| match response {
-            // `ports` has no link to the BMC.
-            CallResponse::Inventory(found) => {
-                Some(found.ports.into_iter().map(|port| port.mac).collect())
-            }
-            _ => None,
-        };
-        let cards = ask(&caller.admin, nodes.clone(), Call::ReadInventory, keep).await;
-        let conductors = ConductorHosts::of(&caller.admin.ports.cluster.report());
-        let (hosts, mut spared) = (conductors.among(&state, &cards), Vec::new());
-        for node in &nodes {
-            match hosts.get(&node.id) {
-                Some(name) if is_named(&self.select, node) => {
-                    let text = format!(
-                        "warning: it is the host of the conductor {name}, which the deployment erases"
-                    );
-                    operation.report(node, &text);
-                }
-                Some(name) => {
-                    operation.report(node, &format!("warning: it {}", left_out(name)));
-                    spared.push(node.id);
-                }
-                None => {}
-            }
-        }
-        spared
-    }
-
     /// Warns of each RAID target that names a part which its machine lacks.
     async fn check_controllers(&self, caller: &Caller, operation: &Operation<NodeId>) {
         let nodes = self.nodes_with(|node| self.wanted.raid && deploy::names_controller(node));
@@ -226,27 +191,22 @@ impl Checked {
         };
         let (began, times) = (caller.now(), Arc::clone(&caller.admin.stage_times));
         let survey = async {
-            let (models, hosts, ()) = tokio::join!(
+            let (models, remaining, ()) = tokio::join!(
                 self.models(caller),
-                self.conductor_hosts(caller, operation),
+                spare_by_cards(&caller.admin, &self.select, &self.nodes, operation),
                 self.check_controllers(caller, operation)
             );
-            Ok((models, hosts))
+            Ok((models, remaining?))
         };
         let check = self.images.check((*self.sample).clone(), targets);
         let checks = Box::pin(async { tokio::try_join!(check, survey) });
-        let (image, (models, hosts)) = tokio::select! {
+        let (image, (models, remaining)) = tokio::select! {
             biased;
             checked = checks => checked?,
             // Dropping the check ends its downloads, unless another deployment needs them.
             () = operation.cancelled() => return Err("cancelled".to_owned()),
         };
-        self.nodes.retain(|node| !hosts.contains(&node.id));
-        if self.nodes.is_empty() {
-            return Err(
-                "it is the host of a conductor, and is left out unless you name it".to_owned(),
-            );
-        }
+        self.nodes = remaining;
         let machines = blocking(|| create::select(&caller.admin, &self.nodes, &models));
         // An operator can rely on the order in which instances are replaced.
         let model_of = |one: &&Selected| if self.wanted.overwrite { 0 } else { one.model };

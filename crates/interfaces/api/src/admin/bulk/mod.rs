@@ -4,6 +4,7 @@
 //! in a line of JSON. When the client disconnects, the action is not started on any further node;
 //! only an emergency power-off and fencing continue.
 
+mod conductor_hosts;
 pub(super) mod deploy;
 mod erasures;
 pub(super) mod passwords;
@@ -18,7 +19,7 @@ use crate::admin::typed::{JsonBody, JsonReply, JsonResult, Lines};
 use crate::cluster::scan::blocking;
 use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
-use baton_admin_types::{BulkLine, BulkPreview, BulkQuery, BulkRequest, PreviewQuery};
+use baton_admin_types::{BulkLine, BulkPreview, BulkQuery, BulkRequest, Impact, PreviewQuery};
 use baton_fleet::backend::Backend as _;
 use baton_fleet::bulk::{Item, Limits};
 use baton_fleet::kinds::deploy::ConductorHosts;
@@ -30,6 +31,7 @@ use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
 use baton_model::precondition::Confirmation;
 use baton_model::state::ClusterState;
+use conductor_hosts::{spare_by_cards, spare_by_ports};
 use data_encoding::HEXLOWER;
 use deploy::{Checked, Prepared};
 use sha2::{Digest as _, Sha256};
@@ -76,17 +78,6 @@ pub(super) fn takes_many_names(path: &str) -> bool {
     word.is_some_and(|word| matches!(parse(word), Ok(Action::Power(_))))
 }
 
-/// Whether a selector has the name or the UUID of a node.
-fn is_named(select: &str, node: &NodeRecord) -> bool {
-    let names = [node.label().to_lowercase(), node.id.to_string()];
-    let mut words = select.split([' ', ',']);
-    words.any(|word| names.contains(&word.to_lowercase()))
-}
-
-fn left_out(conductor: &str) -> String {
-    format!("is the host of the conductor {conductor}, and is left out unless you name it")
-}
-
 /// The nodes that an action affects, sorted by name.
 struct Plan {
     nodes: Vec<Arc<NodeRecord>>,
@@ -99,7 +90,7 @@ struct Plan {
 impl Plan {
     /// Selects the nodes for `action`. A power action skips nodes in maintenance, and a start skips
     /// machines that leak. Such a node is included only if the selector names it explicitly, or in
-    /// an emergency power-off. A deployment skips the hosts of conductors in the same way.
+    /// an emergency power-off. An action that erases skips the hosts of conductors in the same way.
     fn new(
         admin: &Admin,
         records: &ClusterState,
@@ -121,16 +112,9 @@ impl Plan {
                 reason => reason.is_none(),
             });
         }
-        if action == Action::Deploy {
-            let conductors = ConductorHosts::of(&admin.ports.cluster.report());
+        if action.impact() == Impact::Erases {
             let mut warnings = Vec::from_iter(warning);
-            nodes.retain(|node| match conductors.on(records, node) {
-                Some(conductor) if !is_named(select, node) => {
-                    warnings.push(format!("{} {}", node.label(), left_out(conductor)));
-                    false
-                }
-                _ => true,
-            });
+            warnings.extend(spare_by_ports(admin, records, select, &mut nodes));
             warning = (!warnings.is_empty()).then(|| warnings.join("; "));
         }
         Ok(Self {
@@ -231,6 +215,21 @@ fn describe(
     }))
 }
 
+/// Checks the caller's right to the last step of an action that first makes a node `manageable`,
+/// which a later refusal would not undo.
+fn check_last_step(
+    caller: &Caller,
+    action: Action,
+    nodes: &[Arc<NodeRecord>],
+) -> Result<(), AdminError> {
+    let rule = match action {
+        Action::Remove => "baremetal:node:delete",
+        Action::Retire => "baremetal:node:update:retired",
+        _ => return Ok(()),
+    };
+    blocking(|| nodes.iter().try_for_each(|node| caller.check(rule, node)))
+}
+
 /// `POST /admin/v1/bulk/{action}`
 pub(super) async fn run(
     Path(word): Path<String>,
@@ -283,19 +282,7 @@ pub(super) async fn run(
     action
         .check(&request, plan.nodes.len())
         .map_err(AdminError::bad)?;
-    // These first make a node `manageable`, which a later refusal would not undo.
-    let last_step = match action {
-        Action::Remove => Some("baremetal:node:delete"),
-        Action::Retire => Some("baremetal:node:update:retired"),
-        _ => None,
-    };
-    if let Some(rule) = last_step {
-        blocking(|| {
-            plan.nodes
-                .iter()
-                .try_for_each(|node| caller.check(rule, node))
-        })?;
-    }
+    check_last_step(&caller, action, &plan.nodes)?;
     let limits = match action {
         _ if action.is_emergency() => Limits::EMERGENCY,
         _ if request.dry_run => Limits::NONE,
@@ -326,6 +313,11 @@ pub(super) async fn run(
             match checked.prepare(&caller, &mut operation).await {
                 Ok(Prepared::ForClient(kind)) => deploy = Some(kind),
                 Ok(Prepared::Rollout(id)) => return operation.detach(id),
+                Err(error) => return operation.fail(&error.into()),
+            }
+        } else if action.impact() == Impact::Erases {
+            match spare_by_cards(&admin, &request.select, &plan.nodes, &operation).await {
+                Ok(remaining) => operation.keep(remaining.iter().map(|node| node.id)),
                 Err(error) => return operation.fail(&error.into()),
             }
         }

@@ -1,4 +1,4 @@
-//! Asks the BMCs of a deployment for what the records lack, while the image is verified. A BMC that
+//! Asks the BMCs of an action for what the records lack, before it touches a machine. A BMC that
 //! does not respond stops nothing.
 
 use crate::admin::Admin;
@@ -31,7 +31,7 @@ pub(super) async fn ask<T>(
         Call::Identify => MODEL_TIMEOUT,
         _ => PARTS_TIMEOUT,
     };
-    // A deployment leaves a node in maintenance alone.
+    // These actions leave a node in maintenance alone.
     let ids: Vec<NodeId> = nodes
         .iter()
         .filter(|node| !node.maintenance)
