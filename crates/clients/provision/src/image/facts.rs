@@ -12,6 +12,7 @@ use crate::store::{Coding, Stored};
 use baton_model::image_facts::ImageFacts;
 use flate2::read::GzDecoder;
 use std::io::{self, Read, Seek};
+use std::ops::Range;
 use std::sync::Arc;
 use uuid::{Uuid, uuid};
 
@@ -44,7 +45,7 @@ const ARCHITECTURES: [(&str, &[u8], Uuid); 2] = [
 ];
 
 /// Returns the bytes of a disk at an offset, up to a number of them.
-type ReadAt<'a> = &'a mut dyn FnMut(u64, u64) -> Option<Vec<u8>>;
+pub(super) type ReadAt<'a> = &'a mut dyn FnMut(u64, u64) -> Option<Vec<u8>>;
 
 /// Examines a stored image of a whole disk. It blocks. The error completes "The image is ...".
 pub(super) fn of_stored(stored: &Arc<Stored>) -> Result<ImageFacts, &'static str> {
@@ -67,10 +68,14 @@ pub(super) fn of_qcow2(file: impl Read + Seek) -> Result<ImageFacts, &'static st
     facts.map(|facts| ImageFacts { bytes, ..facts })
 }
 
-/// `file` opens the compressed disk, which happens again for each step back.
 pub(super) fn of_gzip<R: Read>(file: impl Fn() -> R) -> Result<ImageFacts, &'static str> {
+    examine(&mut gzip_disk(file))
+}
+
+/// Returns a [`ReadAt`]. `file` opens the compressed disk, which happens again for each step back.
+pub(super) fn gzip_disk<R: Read>(file: impl Fn() -> R) -> impl FnMut(u64, u64) -> Option<Vec<u8>> {
     let (mut disk, mut position) = (GzDecoder::new(file()), 0);
-    examine(&mut |offset, bytes| {
+    move |offset, bytes| {
         if offset < position {
             (disk, position) = (GzDecoder::new(file()), 0);
         }
@@ -79,7 +84,7 @@ pub(super) fn of_gzip<R: Read>(file: impl Fn() -> R) -> Result<ImageFacts, &'sta
         let found = read(&mut disk, bytes)?;
         position += found.len() as u64;
         Some(found)
-    })
+    }
 }
 
 pub(super) fn read(from: impl Read, bytes: u64) -> Option<Vec<u8>> {
@@ -89,7 +94,7 @@ pub(super) fn read(from: impl Read, bytes: u64) -> Option<Vec<u8>> {
 }
 
 /// Returns a little-endian number of `size` bytes.
-fn number(bytes: &[u8], at: usize, size: usize) -> Option<u64> {
+pub(super) fn number(bytes: &[u8], at: usize, size: usize) -> Option<u64> {
     let digits = bytes.get(at..)?.get(..size)?.iter().rev();
     Some(digits.fold(0, |number, byte| number << 8 | u64::from(*byte)))
 }
@@ -108,11 +113,7 @@ pub(super) fn examine(disk: ReadAt<'_>) -> Result<ImageFacts, &'static str> {
         ..ImageFacts::default()
     };
     let has_code = head.iter().take(440).any(|byte| *byte != 0);
-    let has_header = |at: &u16| {
-        head.get((*at).into()..)
-            .is_some_and(|rest| rest.starts_with(b"EFI PART"))
-    };
-    let sectors = [512, 4096].into_iter().filter(has_header);
+    let sectors = gpt_sector_sizes(&head);
     // The offsets of the partitions that are an ESP, and whether another can serve as one.
     let (esps, has_fat): (Vec<u64>, bool);
     if let Some(sector) = sectors.clone().next() {
@@ -126,7 +127,7 @@ pub(super) fn examine(disk: ReadAt<'_>) -> Result<ImageFacts, &'static str> {
         facts.architecture = only(roots).map(|(name, ..)| (*name).into());
         has_fat = has(BASIC_DATA);
         let found = partitions.iter().filter(|(kind, _)| *kind == ESP);
-        esps = found.map(|(_, offset)| *offset).collect();
+        esps = found.map(|(_, bytes)| bytes.start).collect();
     } else {
         let entries = head.get(446..510).unwrap_or_default().chunks(16);
         let entries = entries.filter_map(|entry| Some((*entry.get(4)?, number(entry, 8, 4)?)));
@@ -150,8 +151,16 @@ pub(super) fn examine(disk: ReadAt<'_>) -> Result<ImageFacts, &'static str> {
     Ok(facts)
 }
 
-/// Returns the type and the offset of each partition in a GUID partition table.
-fn gpt(disk: ReadAt<'_>, head: &[u8], sector: u16) -> Option<Vec<(Uuid, u64)>> {
+/// Returns the sizes of a sector for which a disk has a GUID partition table.
+pub(super) fn gpt_sector_sizes(head: &[u8]) -> impl Iterator<Item = u16> + Clone {
+    [512_u16, 4096].into_iter().filter(|at| {
+        head.get(usize::from(*at)..)
+            .is_some_and(|rest| rest.starts_with(b"EFI PART"))
+    })
+}
+
+/// Returns the type and the bytes of each partition in a GUID partition table.
+pub(super) fn gpt(disk: ReadAt<'_>, head: &[u8], sector: u16) -> Option<Vec<(Uuid, Range<u64>)>> {
     let (header, sector) = (head.get(sector.into()..)?, u64::from(sector));
     let (count, size) = (number(header, 80, 4)?, number(header, 84, 4)?);
     let table = disk(number(header, 72, 8)?.checked_mul(sector)?, count * size)?;
@@ -160,7 +169,14 @@ fn gpt(disk: ReadAt<'_>, head: &[u8], sector: u16) -> Option<Vec<(Uuid, u64)>> {
     }
     let entries = table.chunks(size.try_into().ok()?).map(|entry| {
         let kind = Uuid::from_bytes_le(*entry.first_chunk()?);
-        Some((kind, number(entry, 32, 8)?.saturating_mul(sector)))
+        let (first, end) = (
+            number(entry, 32, 8)?,
+            number(entry, 40, 8)?.saturating_add(1),
+        );
+        Some((
+            kind,
+            first.saturating_mul(sector)..end.saturating_mul(sector),
+        ))
     });
     entries.collect()
 }

@@ -36,6 +36,7 @@ mod scope;
 mod simulation;
 mod spec;
 mod temp_url;
+mod truncation;
 
 pub(crate) use checksum::sha256_of;
 pub use checksum::{Algorithm, Checksum};

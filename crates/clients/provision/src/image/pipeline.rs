@@ -14,7 +14,7 @@ use super::intake::{self, ImageImport};
 use super::progress::{Meter, observe};
 use super::scope::Scope;
 use super::spec::{ChecksumSource, ImageSource, ImageSpec};
-use super::{Image, Images, local, name_of, unreadable};
+use super::{Image, Images, local, name_of, truncation, unreadable};
 use crate::need::while_needed;
 use crate::signing::sha256_hex;
 use crate::store::Stored;
@@ -109,12 +109,16 @@ impl Images {
         // The image could have been imported for another request, which declared the right format.
         let format = Format::of_name(&stored.label().kind).unwrap_or(Format::Mbr);
         let (declared, permitted) = (spec.format.as_deref(), &self.rules.permitted_formats);
-        intake::check_format(format, declared, permitted).map_err(|reason| {
-            ImageError::Refused {
-                image: name_of(&spec.source),
-                reason: reason.into(),
-            }
-        })?;
+        let refused = |reason: String| ImageError::Refused {
+            image: name_of(&spec.source),
+            reason: reason.into(),
+        };
+        intake::check_format(format, declared, permitted).map_err(refused)?;
+        if spec.checksum == ChecksumSource::Unknown {
+            let (stored, image_type) = (Arc::clone(&stored), spec.image_type);
+            let check = move |_: &Self| Ok(truncation::check(&stored, image_type));
+            self.blocking(check).await?.map_err(refused)?;
+        }
         let image = Image {
             stored,
             name,

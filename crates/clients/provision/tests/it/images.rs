@@ -308,6 +308,23 @@ async fn a_quick_mirror_does_not_wait_for_a_slow_one_and_ends_its_download() {
 }
 
 #[tokio::test]
+async fn a_local_file_that_ends_inside_its_last_partition_needs_a_checksum() {
+    let rig = Fixture::new(short_timeouts());
+    let path = rig.dir.path().join("a.raw");
+    let mut info = json!({ "image_source": format!("file://{}", path.display()) });
+    let (whole, cut) = (disk().slice(..2 << 20), disk().slice(..(2 << 20) - 512));
+    std::fs::write(&path, &whole).unwrap();
+    rig.prepare(info.clone()).await.unwrap();
+    std::fs::write(&path, &cut).unwrap();
+    // The second request finds the file in the store.
+    for _ in 0..2 {
+        refused(rig.prepare(info.clone()).await, "cut off");
+    }
+    info["image_checksum"] = sha256(&cut).into();
+    rig.prepare(info).await.unwrap();
+}
+
+#[tokio::test]
 async fn local_files_are_read_again_after_a_change_only() {
     let rig = Fixture::new(short_timeouts());
     let path = rig.dir.path().join("a.raw");
