@@ -2,6 +2,7 @@
 //! address ties the two together, and lists of machines have swapped ones.
 
 use super::Inner;
+use baton_model::disks::SystemDisk;
 use baton_model::hardware::bmc_target;
 use baton_model::machine::{Inventory, ProvisionError};
 use baton_model::nic;
@@ -11,6 +12,7 @@ use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::state::{Attribute, ClusterState};
 use futures_util::future::join_all;
+use serde_json::Value;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -37,7 +39,7 @@ impl Inner {
             return Ok(());
         }
         let others: Vec<Arc<NodeRecord>> = {
-            let state = self.records.state.read();
+            let (state, disks) = (self.records.state.copy(), disks_of(found));
             let with_address = addresses
                 .iter()
                 .flat_map(|ip| state.with_bmc_host(&ip.to_string()));
@@ -47,7 +49,13 @@ impl Inner {
                 .into_iter()
                 .flat_map(|one| state.nodes_with(Attribute::ProvisionState(one)));
             let all = with_address.chain(state.expecting_agents()).chain(failed);
-            let all = all.filter(|other| may_have_booted(&state, node, other, found));
+            let all = all.filter(|other| may_have_booted(&state, other, found));
+            // An active machine usually boots from its disk, but it can restart from the network.
+            let active = state.nodes_with(Attribute::ProvisionState(ProvisionState::Active));
+            let active = active.filter(|other| has_system_of(other, node, &disks));
+            let all = all
+                .chain(active)
+                .filter(|other| !are_relatives(node, other));
             all.take(NAMES_MAX).cloned().collect()
         };
         let results = join_all(others.iter().map(|other| has_bmc(other, &addresses))).await;
@@ -62,18 +70,39 @@ impl Inner {
     }
 }
 
-/// Whether the machine of `other` can be the one that has booted for `node`, if their BMC addresses
-/// say so.
-fn may_have_booted(
-    state: &ClusterState,
-    node: &NodeRecord,
-    other: &NodeRecord,
-    found: &Inventory,
-) -> bool {
-    // A child node, such as a DPU, can see the BMC of its parent.
-    if node.parent_node == Some(other.id) || other.parent_node == Some(node.id) {
-        return false;
-    }
+/// A child node, such as a DPU, can see the BMC of its parent.
+fn are_relatives(node: &NodeRecord, other: &NodeRecord) -> bool {
+    node.parent_node == Some(other.id) || other.parent_node == Some(node.id)
+}
+
+fn disks_of(found: &Inventory) -> Vec<SystemDisk> {
+    let inventory = Value::from(found.document.to_map());
+    let entries = inventory["disks"].as_array().into_iter().flatten();
+    let disks = entries.filter_map(|entry| SystemDisk::named(&inventory, entry["name"].as_str()?));
+    disks.collect()
+}
+
+/// Whether two disks have one size, and agree in their WWNs, or else in their serial numbers.
+fn is_same_disk(one: &SystemDisk, other: &SystemDisk) -> bool {
+    let agrees = if one.wwn.is_empty() || other.wwn.is_empty() {
+        !one.disk.serial.is_empty() && one.disk.serial == other.disk.serial
+    } else {
+        one.wwn == other.wwn
+    };
+    agrees && one.disk.size == other.disk.size
+}
+
+/// Whether the machine that has booted for `node` with these disks has the system of `other`. A
+/// disk that both nodes have recorded shows nothing: virtual machines can share a serial number.
+fn has_system_of(other: &NodeRecord, node: &NodeRecord, disks: &[SystemDisk]) -> bool {
+    other.system_disk().is_some_and(|system| {
+        let is_system = |disk| is_same_disk(disk, system);
+        disks.iter().any(is_system) && !node.system_disk().is_some_and(is_system)
+    })
+}
+
+/// Whether the machine of `other` can be the one that has booted, if its BMC address says so.
+fn may_have_booted(state: &ClusterState, other: &NodeRecord, found: &Inventory) -> bool {
     let mut owners = (found.ports.iter()).filter_map(|port| nic::node_of(state, &port.mac));
     let is_off = other.power_state == Some(PowerState::Off) && other.wants_power_sync();
     let rests = !other.is_locked()
@@ -89,11 +118,12 @@ fn may_have_booted(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use baton_model::disks::DiskRecord;
     use baton_model::ids::{NodeId, WallMs};
     use baton_model::json::Json;
     use baton_model::object::{Kind, Object};
     use baton_model::state::Stored;
-    use serde_json::{Value, json};
+    use serde_json::json;
     use uuid::Uuid;
 
     const MAC: &str = "00:00:5e:00:53:01";
@@ -146,12 +176,51 @@ mod tests {
                 ..Inventory::default()
             };
             assert_eq!(
-                may_have_booted(&records, &own, &other, &found),
+                may_have_booted(&records, &other, &found),
                 is_swap,
                 "{port} {state:?} {power:?} {maintenance} {has_card}"
             );
+            assert!(!are_relatives(&own, &other));
             other.parent_node = Some(own.id);
-            assert!(!may_have_booted(&records, &own, &other, &found));
+            assert!(are_relatives(&own, &other) && are_relatives(&other, &own));
+        }
+    }
+
+    #[test]
+    fn the_recorded_disk_of_an_active_node_shows_its_machine() {
+        let disks = |name: &str, serial: &str, wwn: &str, size: u64| {
+            let entry = json!({"name": name, "serial": serial, "wwn": wwn, "size": size});
+            disks_of(&Inventory {
+                document: to_json(&json!({"disks": [entry]})),
+                ..Inventory::default()
+            })
+        };
+        let with_system = |number, disks: &[SystemDisk]| NodeRecord {
+            disks: Some(Box::new(DiskRecord {
+                system: disks.first().cloned(),
+                ..DiskRecord::default()
+            })),
+            ..node(number, 623)
+        };
+        for (recorded, (serial, wwn, size), is_shown) in [
+            (("A", "1"), ("A", "1", 9), true),
+            // Another ramdisk reports other forms.
+            (("A", "1"), ("A", "", 9), true),
+            (("A", "1"), ("X_A", "1", 9), true),
+            // Volumes can share a serial number.
+            (("A", "1"), ("A", "2", 9), false),
+            (("A", ""), ("A", "", 20), false),
+            (("A", ""), ("B", "", 9), false),
+            (("", ""), ("", "", 9), false),
+        ] {
+            let other = with_system(2, &disks("/dev/sda", recorded.0, recorded.1, 9));
+            let shown = disks("/dev/sdb", serial, wwn, size);
+            assert_eq!(
+                has_system_of(&other, &node(1, 623), &shown),
+                is_shown,
+                "{recorded:?} {serial} {wwn} {size}"
+            );
+            assert!(!has_system_of(&other, &with_system(1, &shown), &shown));
         }
     }
 }
