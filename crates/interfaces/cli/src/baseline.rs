@@ -208,7 +208,7 @@ impl AdminClient {
 
     /// Returns the selected nodes without the hosts of conductors, if there are such hosts. The
     /// preview that this reads also refuses a pattern that fits a UUID by chance.
-    async fn erasable(&self, select: &str) -> Result<Option<BTreeSet<String>>, ClientError> {
+    async fn erasable(&self, select: &str) -> Result<Option<BTreeSet<Box<str>>>, ClientError> {
         let query = wire::SelectQuery {
             select: select.into(),
             limit: None,

@@ -196,7 +196,7 @@ mod tests {
             })
         };
         let with_system = |number, disks: &[SystemDisk]| NodeRecord {
-            disks: Some(Box::new(DiskRecord {
+            disks: Some(Arc::new(DiskRecord {
                 system: disks.first().cloned(),
                 ..DiskRecord::default()
             })),

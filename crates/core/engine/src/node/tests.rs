@@ -36,6 +36,7 @@ mod relatives;
 mod requests;
 mod rules;
 mod second_opinion;
+mod shutdown;
 mod slowness;
 mod stabilization;
 mod steps;

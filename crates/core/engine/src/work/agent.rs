@@ -6,7 +6,7 @@
 //! token from the record, so its agent can no longer be used. *Work* is an operation that holds the
 //! node's lock, and a *flow* is the work of a cleaning, a deployment or a service.
 
-use super::{Action, LockEntry, Next, NodeView, Rules, by, files};
+use super::{Action, LockEntry, Next, NodeView, Rules, by, files, shutdown};
 use baton_model::authority::authors::has_former_medium;
 use baton_model::command::NodeChange;
 use baton_model::hardware::{
@@ -199,6 +199,12 @@ pub(super) fn begin_boot(view: NodeView<'_>, boots: u32) -> Next {
     let node = view.node;
     let mut info = node.driver_internal_info.to_map();
     Ramdisk::begin(&mut info, &view.context.randomness, boots);
+    let was_booted = |former: Ramdisk| {
+        node.provision_state.is_waiting() || former.url.is_some() || former.follows_ramdisk()
+    };
+    if Ramdisk::of(node).is_some_and(was_booted) {
+        Ramdisk::record_former_ramdisk(&mut info);
+    }
     let resume = node.provision_state.is_waiting().then(|| by(Verb::Resume));
     let boot = NodeChange::InternalInfo(Json::from_map(&info));
     Next::Save(resume.into_iter().chain([boot]).collect())
@@ -284,7 +290,8 @@ fn restart(
     device: BootDevice,
     persistent: bool,
 ) -> Vec<Action> {
-    let mut all = stop(view);
+    let mut all = Vec::from_iter(shutdown::of_instance(view));
+    all.extend(stop(view));
     if has_former_medium(view.node) {
         // The clean-up has failed to eject it, or has not run yet.
         all.push(Action::TrySend(BmcCommand::EjectMedia(Some(

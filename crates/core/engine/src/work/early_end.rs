@@ -185,8 +185,12 @@ fn is_off_for_job(node: &NodeRecord) -> bool {
     // For a BIOS with a target of its own, the machine is switched off just before the job is sent.
     let is_sent = jobs::may_be_running(node);
     let was_restarted = current.stage.sent().is_some_and(|sent| sent.was_restarted);
-    write.is_some_and(|write| write.command == BmcCommand::Power(PowerAction::Off))
-        || matches!(current.stage, Stage::Start(_))
+    write.is_some_and(|write| {
+        matches!(
+            write.command,
+            BmcCommand::Power(PowerAction::Off | PowerAction::SoftOff)
+        )
+    }) || matches!(current.stage, Stage::Start(_))
         || current.bios_target.is_some() && is_sent && !was_restarted
 }
 

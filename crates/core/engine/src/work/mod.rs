@@ -31,6 +31,7 @@ mod power;
 mod rescue;
 mod runner;
 pub(crate) mod safety;
+mod shutdown;
 pub mod steps;
 mod tear_down;
 mod updates;
@@ -415,6 +416,11 @@ pub(super) enum Action {
     TrySend(BmcCommand),
     /// Poll until the machine is in this power state, for at most `limit`.
     AwaitPower { state: PowerState, limit: Duration },
+    /// Ask the system of a running machine to shut down, and wait for at most this time. A
+    /// power-off must follow.
+    ShutDown(Duration),
+    /// The wait of `ShutDown`. The work continues after this time, even if the machine still runs.
+    AwaitShutdown(Duration),
     /// Wait for the first heartbeat of the deploy agent, for at most this time.
     AwaitAgent(Duration),
     /// Read the power state, and run the matching branch before the remaining actions.

@@ -208,6 +208,9 @@ struct Boot {
     /// This state was restored from a backup, so the agent may have run more than `steps_run`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_restored: bool,
+    /// The machine has booted another ramdisk before this one, so it runs no system.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    follows_ramdisk: bool,
 }
 
 /// The ramdisk of a node. This state exists from just before the machine boots the ramdisk until
@@ -349,6 +352,12 @@ impl Ramdisk {
         self.boot.is_restored
     }
 
+    /// Whether the machine has booted another ramdisk before this one, and so runs no system.
+    #[must_use]
+    pub const fn follows_ramdisk(&self) -> bool {
+        self.boot.follows_ramdisk
+    }
+
     /// Returns the versions of the agent's hardware managers, if the agent has listed its steps for
     /// `flow`.
     pub fn listed(&self, flow: Flow) -> Option<&Json> {
@@ -367,6 +376,15 @@ impl Ramdisk {
             ..Boot::default()
         };
         boot.write(info);
+    }
+
+    /// Stores in `info` that its boot [follows another ramdisk](Self::follows_ramdisk).
+    pub fn record_former_ramdisk(info: &mut Map<String, Value>) {
+        let boot = info.get(BOOT).and_then(|boot| Boot::deserialize(boot).ok());
+        if let Some(mut boot) = boot {
+            boot.follows_ramdisk = true;
+            boot.write(info);
+        }
     }
 
     /// Stores the agent's heartbeat in `info`.

@@ -82,7 +82,7 @@ fn settings_are_sent_the_machine_restarts_and_they_are_read_back() {
     );
     world.advance(Duration::from_secs(30));
     assert_eq!(world.state(), ProvisionState::Cleaning);
-    assert_eq!(world.commands(), [apply(), OFF, ON]);
+    assert_eq!(world.commands(), [apply(), SOFT_OFF, OFF, ON]);
     let live = world.core.live(world.now).waiting_for;
     assert!(live.is_some_and(|text| text.contains("BIOS settings")));
     world.advance(Duration::from_secs(60));

@@ -862,8 +862,8 @@ fn a_machine_that_a_failure_has_left_off_is_not_switched_on() {
         node.interfaces.rescue = "agent".into();
     });
     world.bmc = Ok(PowerReading::On);
-    // The BMC accepts the power-off, and declines the insertion of the virtual media.
-    world.command_results = [Ok(()), Err(declined())].into();
+    // The BMC accepts the shutdown and the power-off, and declines the virtual media.
+    world.command_results = [Ok(()), Ok(()), Err(declined())].into();
     assert_eq!(
         world.verb(Verb::Rescue, json!({})),
         Ok(NodeResponse::Accepted)
@@ -873,7 +873,12 @@ fn a_machine_that_a_failure_has_left_off_is_not_switched_on() {
     assert_eq!(world.record().power_state, Some(PowerState::Off));
     assert_eq!(
         world.operations(),
-        ["power off", "insert virtual media", "eject virtual media"],
+        [
+            "power soft",
+            "power off",
+            "insert virtual media",
+            "eject virtual media"
+        ],
         "only the medium is cleaned up"
     );
 }

@@ -15,7 +15,7 @@ use baton_model::node::power::PowerState;
 use std::time::Duration;
 
 /// The delay before the first poll while waiting for a power state.
-pub(super) const POLL_FIRST: Duration = Duration::from_millis(20);
+const POLL_FIRST: Duration = Duration::from_millis(20);
 
 /// The longest time between two polls of the power state.
 const POLL_MAX: Duration = Duration::from_secs(2);
@@ -279,6 +279,15 @@ impl Work {
         }
     }
 
+    /// Begins to poll for a power state.
+    pub(super) fn await_power(&mut self, state: PowerState, limit: Duration, now: Mono) {
+        self.state = WorkState::AwaitingPower {
+            state,
+            poll: Poll::new(now, POLL_FIRST, limit),
+            last: None,
+        };
+    }
+
     /// Handles the result of a power state poll.
     fn on_poll_result(
         &mut self,
@@ -368,10 +377,14 @@ impl Work {
         last: Option<PowerReading>,
         ctx: &mut WorkContext<'_>,
     ) -> Transition {
-        if let WorkState::AwaitingPower { poll, .. } = &mut self.state
-            && poll.extend_if_unobserved(ctx.now())
-        {
-            return Transition::Wait;
+        if let WorkState::AwaitingPower { poll, .. } = &mut self.state {
+            if poll.extend_if_unobserved(ctx.now()) {
+                return Transition::Wait;
+            }
+            let limit = poll.limit;
+            if self.awaits_shutdown {
+                return self.on_shutdown_timeout(limit, ctx);
+            }
         }
         let mut error = format!("Failed to set node power state to {state}.");
         match (state, last, &self.retry) {
@@ -427,6 +440,12 @@ impl Work {
             let chosen = if is_off { off } else { on };
             self.actions = chosen.into_iter().chain(self.actions.drain(..)).collect();
             return self.advance(ctx);
+        }
+        if let (CallResponse::Power(read), Some(&Action::ShutDown(limit))) =
+            (&response, self.actions.front())
+        {
+            self.actions.pop_front();
+            return self.begin_shutdown(read.power, limit, ctx);
         }
         let outcome = ActionResponse {
             response: &response,

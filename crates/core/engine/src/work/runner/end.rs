@@ -13,9 +13,9 @@ use baton_model::node::edit::Refused;
 use baton_model::node::intent::IntentKind;
 use baton_model::node::power::{PowerCause, PowerState};
 
-/// The maximum number of warnings of one piece of work in the history. There are six kinds, and a
+/// The maximum number of warnings of one piece of work in the history. There are seven kinds, and a
 /// deployment can repeat each with other words.
-const WARNINGS_MAX: usize = 6;
+const WARNINGS_MAX: usize = 7;
 
 impl Work {
     /// Keeps a warning for the node's history.

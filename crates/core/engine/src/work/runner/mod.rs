@@ -13,6 +13,7 @@ mod former_session;
 mod pending;
 mod retry;
 mod send;
+mod shutdown;
 mod stall;
 
 use super::checks::{Check, OnFailure};
@@ -34,7 +35,7 @@ use baton_model::node::power::PowerState;
 use baton_model::node::provision::{Takeover, Verb};
 use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::port::node::{LAST_ACTIVITY, NodeError, NodeResponse};
-use call::{POLL_FIRST, Poll};
+use call::Poll;
 use former_session::{EarlyStop, Fencing};
 use pending::PendingCommand;
 use retry::RetryWindow;
@@ -202,6 +203,8 @@ pub(crate) struct Work {
     pub(crate) last_event: Mono,
     /// Whether the work has switched the machine off for a reboot, and not seen it on since.
     is_rebooting: bool,
+    /// Whether the current action is `AwaitShutdown`.
+    awaits_shutdown: bool,
     /// Whether the last check of the lease has failed.
     awaits_lease: bool,
     /// When an accepted power-on is sent once more, unless the machine has reacted by then.
@@ -285,6 +288,7 @@ impl Work {
             excluded: Duration::ZERO,
             last_event: Mono(0),
             is_rebooting: false,
+            awaits_shutdown: false,
             awaits_lease: false,
             repeat_start_at: None,
             repeat_stop_at: None,
@@ -499,6 +503,7 @@ impl Work {
                 "the response of the BMC to a last power state read"
             }
             WorkState::SavingAcceptance => "the commit of the BMC's response to a command",
+            WorkState::AwaitingPower { .. } if self.awaits_shutdown => "the system to shut down",
             WorkState::AwaitingPower { state, .. } => {
                 return format!("the machine to be in state `{state}`").into();
             }
@@ -732,7 +737,7 @@ impl Work {
     /// Starts the next action, or calls `WorkKind::end` if none is left.
     fn advance(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
         let now = ctx.now();
-        self.retry = None;
+        (self.retry, self.awaits_shutdown) = (None, self.requests_shutdown());
         match self.actions.pop_front() {
             Some(Action::Send(command)) => {
                 return self.send_now(PendingCommand::new(command, false), ctx);
@@ -753,9 +758,9 @@ impl Work {
                 };
                 return self.start_call(ctx);
             }
-            Some(branch @ Action::IfPower { .. }) => {
-                // Read the power state first. `IfPower` stays in the queue, and the response
-                // selects its `on` or `off` actions.
+            Some(branch @ (Action::IfPower { .. } | Action::ShutDown(_))) => {
+                // Read the power state first. The action stays in the queue, and the response
+                // selects what takes its place.
                 self.actions.push_front(branch);
                 self.actions.push_front(Action::call(Call::ReadPower));
                 return self.advance(ctx);
@@ -771,14 +776,8 @@ impl Work {
                 };
             }
             Some(Action::Settle(span)) => self.state = WorkState::Settling(now + span),
-            Some(Action::AwaitPower { state, limit }) => {
-                let poll = Poll::new(now, POLL_FIRST, limit);
-                self.state = WorkState::AwaitingPower {
-                    state,
-                    poll,
-                    last: None,
-                };
-            }
+            Some(Action::AwaitPower { state, limit }) => self.await_power(state, limit, now),
+            Some(Action::AwaitShutdown(limit)) => self.await_power(PowerState::Off, limit, now),
             Some(Action::SwitchRelatives {
                 targets,
                 request,

@@ -283,7 +283,8 @@ impl Work {
         };
         // A BMC can be busy with the first power-off, so after a repetition the polls go on.
         let is_repetition = pending.is_optional && pending.command == STOP;
-        if error.is_transient() && !failure.is_in_doubt() && !is_repetition {
+        let may_retry = !is_repetition && self.has_attempts_left(pending.tries);
+        if error.is_transient() && !failure.is_in_doubt() && may_retry {
             let min_delay = kind.min_retry_delay(ctx.view(self.taken_over), failure);
             let pause = min_delay.and_then(|delay| Some(delay.max(self.retry_delay(error, ctx)?)));
             if let Some(pause) = pause {
@@ -296,6 +297,9 @@ impl Work {
                 }
                 return self.send_at(ctx.now() + pause, pending);
             }
+        }
+        if self.requests_shutdown() {
+            return self.on_shutdown_failure(error, ctx);
         }
         match kind.on_command_failure(ctx.view(self.taken_over), failure) {
             Remedy::Instead(command) => {

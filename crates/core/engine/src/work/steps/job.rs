@@ -18,7 +18,7 @@ mod tasks;
 pub(super) use tasks::await_idle;
 
 use super::step::{Outcome, StepProgress, StepResult, StepRun, perform};
-use crate::work::{Action, Next, plan};
+use crate::work::{Action, Next, plan, shutdown};
 use baton_model::command::NodeChange;
 use baton_model::machine::{BmcCommand, Call, CallResponse, Controller, Job, TaskState};
 use baton_model::node::jobs::{self, CurrentJob, Jobs, PlannedJob, SentJob, Stage, Update};
@@ -103,7 +103,7 @@ impl JobRun<'_> {
                 let mut actions =
                     Vec::from_iter(self.current_job_writes().then(|| await_idle(false)));
                 if current.bios_target.is_some() {
-                    actions.extend(self.power(PowerRequest::Off)?);
+                    actions.extend(self.stop(false)?);
                 }
                 actions.push(Action::Send(BmcCommand::Job(Box::new((current.id, job?)))));
                 actions
@@ -230,8 +230,24 @@ impl JobRun<'_> {
             Action::Settle(Duration::from_secs(delay_s)),
             await_idle(true),
         ];
-        actions.extend(self.power(PowerRequest::Off)?);
+        actions.extend(self.stop(true)?);
         actions.push(Action::StartLater);
+        Ok(actions)
+    }
+
+    /// Returns the actions that switch the machine off. `is_sent` is as for [`await_idle`].
+    fn stop(&self, is_sent: bool) -> Result<Vec<Action>, String> {
+        let shutdown = match self.current_update() {
+            Some(_) => shutdown::for_firmware(self.view),
+            None => shutdown::of_instance(self.view),
+        };
+        // A task can have begun while a system has ignored the request.
+        let recheck = Action::IfPower {
+            on: vec![await_idle(is_sent)],
+            off: Vec::new(),
+        };
+        let mut actions = shutdown.map_or_else(Vec::new, |shutdown| vec![shutdown, recheck]);
+        actions.extend(self.power(PowerRequest::Off)?);
         Ok(actions)
     }
 

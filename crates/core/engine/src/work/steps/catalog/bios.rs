@@ -6,7 +6,7 @@
 
 use super::{power, require_redfish};
 use crate::work::steps::step::{Outcome, Step, StepRequest, StepResult, StepRun, perform};
-use crate::work::{Action, ActionResponse, Next};
+use crate::work::{Action, ActionResponse, Next, shutdown};
 use baton_model::json::Json;
 use baton_model::machine::{BmcCommand, Call, CallResponse};
 use baton_model::node::bios::{as_text, findings};
@@ -47,7 +47,9 @@ impl Step for ChangeBios {
             }
             Self::FactoryReset => vec![Action::Send(BmcCommand::ResetBios)],
         };
-        actions.extend(power::actions(run.view, PowerRequest::Reboot)?);
+        let shutdown = shutdown::for_firmware(run.view);
+        let reboot = power::actions(run.view, PowerRequest::Reboot)?;
+        actions.extend(shutdown::before_power_off(shutdown.as_ref(), reboot));
         actions.push(Action::poll(Call::ReadFirmware, BIOS_LIMIT));
         perform(actions)
     }
