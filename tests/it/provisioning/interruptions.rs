@@ -421,7 +421,11 @@ fn an_emergency_power_off_ends_a_deployment_and_a_cleaning_for_good() {
     cleaned.go("manage", "manageable");
     cleaned.run("clean", steps("deploy", "erase_devices"));
     deployed.provision("active");
-    for (node, step) in [(&cleaned, "erase_devices"), (&deployed, "write_image")] {
+    // An erasure begins with the deletion of software RAID.
+    for (node, step) in [
+        (&cleaned, "delete_configuration"),
+        (&deployed, "write_image"),
+    ] {
         eventually(step, || node.has_done("step-started", step).then_some(()));
     }
     let output = dev.baton(1, &["power", "off", "--emergency", "*"]);

@@ -100,6 +100,7 @@ fn steps(flow: Flow) -> AgentSteps {
         steps: STEPS.map(describe).into(),
         version: Json::EMPTY,
         port: None,
+        may_add_raid_steps: true,
         remote_disks: None,
         inventory: Json::EMPTY,
         has_own_raid_steps: false,

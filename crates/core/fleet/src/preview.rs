@@ -52,7 +52,7 @@ impl Action {
             Self::Power(request) => check(node, verdict::Action::Power(request)),
             Self::EndMaintenance => check(node, verdict::Action::EndMaintenance),
             Self::Deploy => check_node(node),
-            Self::Release | Self::Erase => check_first(&Release { overwrites }, view),
+            Self::Release | Self::Erase => check_first(&Release::new(node, overwrites), view),
             Self::Rescue => check_first(&Rescue::Begin(""), view),
             Self::Unrescue => check_first(&Rescue::End, view),
             Self::Abort => check_first(&Abort, view),
@@ -88,7 +88,9 @@ impl Action {
         let drops = self == Self::Remove && nodes.iter().any(|node| !node.protections().is_empty());
         let overwrites = self == Self::Erase;
         let effect = |node: &NodeRecord| match self {
-            Self::Release | Self::Erase => Some(Release { overwrites }.effect(node, provided)),
+            Self::Release | Self::Erase => {
+                Some(Release::new(node, overwrites).effect(node, provided))
+            }
             Self::Deploy => Some(deploy::effect(node, provided, keeps_data)),
             _ => drops.then(|| {
                 dropped_protections(node)

@@ -197,6 +197,9 @@ features! {
         /// A node stores its remote disks, the hints with which its system was written, and whether
         /// it has had an instance.
         DiskPlans,
+        /// Each cleaning that overwrites takes software RAID apart. An older conductor could drop
+        /// the step that creates it again.
+        RaidMembers,
     }
 }
 

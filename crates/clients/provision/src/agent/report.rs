@@ -166,6 +166,7 @@ impl CommandReport {
             steps,
             version,
             port: None,
+            may_add_raid_steps: false,
             remote_disks: None,
             inventory: Json::EMPTY,
         })

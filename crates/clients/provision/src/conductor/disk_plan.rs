@@ -120,7 +120,8 @@ impl Inner {
         commands: &[CommandReport],
         document: &mut NodeDocument,
     ) -> Result<(), ProvisionError> {
-        if work.target == Target::Nothing && node.kept_disks().next().is_none() {
+        let keeps_disks = node.skips_disks() || node.kept_disks().next().is_some();
+        if work.target == Target::Nothing && !keeps_disks {
             return Ok(());
         }
         let inventory = match self.inventory_of_boot(node, flow, agent, commands).await {

@@ -2,14 +2,18 @@
 
 use super::Inner;
 use crate::agent::{Agent, Command, CommandFailure, CommandReport, NodeDocument};
-use baton_model::disks::{self, AgentErasure};
+use baton_model::disks::{self, AgentErasure, ERASE_STEP};
 use baton_model::json::Json;
-use baton_model::machine::{Inventory, ProvisionError};
+use baton_model::machine::{CallResponse, Inventory, ProvisionError};
 use baton_model::nic::stored_inventory;
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::record::NodeRecord;
-use baton_model::node::steps::RAID_TARGET;
+use baton_model::node::steps::{IN_BAND, RAID_TARGET, name_of};
+use baton_model::text::one_line;
 use serde_json::{Value, json};
+
+/// How much of an agent's error goes into the history: enough for the names of a dozen arrays.
+const ERROR_CHARS_MAX: usize = 400;
 
 /// Returns the parts of an inventory that the record of an erasure needs.
 pub(super) fn excerpt(found: &Inventory) -> Json {
@@ -27,12 +31,23 @@ pub(super) fn add_raid_target(document: &mut NodeDocument, step: &Json) {
     }
 }
 
-/// The agent's error names neither a frozen nor a broken disk, so the advice is for all failures.
-pub(super) fn with_advice(failure: &CommandFailure) -> String {
-    format!(
-        "{}. The agent's log names the disk. If it is frozen or its secure erase fails, set `continue_if_disk_secure_erase_fails` in [deploy] to overwrite it instead. Replace a broken disk",
-        failure.to_string().trim_end_matches('.')
-    )
+/// Returns what the `failure` of a step means for its flow.
+pub(super) fn after_failure(
+    step: &Json,
+    failure: &CommandFailure,
+) -> Result<CallResponse, ProvisionError> {
+    let (text, is_added) = (failure.to_string(), step.to_map().contains_key(IN_BAND));
+    match name_of(step).as_str() {
+        "raid.delete_configuration" if is_added => Ok(CallResponse::StepFailed(
+            one_line(&text, ERROR_CHARS_MAX).into(),
+        )),
+        // The agent's error names neither a frozen nor a broken disk, so the advice is for all.
+        ERASE_STEP => Err(ProvisionError::permanent(format!(
+            "{}. The agent's log names the disk. If it is frozen or its secure erase fails, set `continue_if_disk_secure_erase_fails` in [deploy] to overwrite it instead. Replace a broken disk",
+            text.trim_end_matches('.')
+        ))),
+        _ => Err(ProvisionError::permanent(text)),
+    }
 }
 
 /// Returns the inventory that the agent has finished since its last step. With many disks, that
@@ -42,6 +57,27 @@ fn late_inventory(commands: &[CommandReport]) -> Option<&CommandReport> {
 }
 
 impl Inner {
+    /// Returns the RAID configuration that the agent has `made`, with the members of its software
+    /// volumes. The RAID exists, so no error fails the step.
+    pub(super) async fn with_members(
+        &self,
+        made: Json,
+        agent: &Agent,
+        commands: &[CommandReport],
+    ) -> Json {
+        if !disks::has_software_raid(&made) {
+            return made;
+        }
+        let found = match commands.iter().rev().find_map(CommandReport::inventory) {
+            Some(found) => Some(found),
+            None => (self.client.run(agent, &Command::GetHardwareInfo).await)
+                .ok()
+                .and_then(|report| report.inventory()),
+        };
+        let inventory = found.map_or(Value::Null, |found| found.document.to_map().into());
+        disks::with_members(&made, &inventory)
+    }
+
     /// Returns what the agent reports about the erasure that has ended with `result`.
     pub(super) async fn erasure(
         &self,

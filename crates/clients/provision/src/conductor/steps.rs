@@ -15,6 +15,7 @@ use baton_model::disks::{CONFIG_DRIVE_BYTES, ERASE_STEP, Work};
 use baton_model::hardware::{DeployInterface, PowerDriver};
 use baton_model::json::Json;
 use baton_model::large::Unreadable;
+use baton_model::level::Feature;
 use baton_model::machine::{AgentSteps, BootMode, CallResponse, Flow, Inventory, ProvisionError};
 use baton_model::nic;
 use baton_model::node::boot::{manager, wanted_mode};
@@ -253,6 +254,7 @@ impl Inner {
         let steps = report.steps(flow).map(|steps| AgentSteps {
             port,
             inventory,
+            may_add_raid_steps: self.records.state.read().has(Feature::RaidMembers),
             remote_disks,
             ..steps
         });
@@ -365,7 +367,8 @@ impl Inner {
                         let made = made.filter(|made| !made.is_empty()).ok_or_else(|| {
                             ProvisionError::permanent("the deploy agent has made no RAID volumes; does the node have a target_raid_config?")
                         })?;
-                        Ok(CallResponse::Raid(Json::from_map(made)))
+                        let made = self.with_members(Json::from_map(made), &agent, &commands);
+                        Ok(CallResponse::Raid(made.await))
                     }
                     _ => Ok(done),
                 }
@@ -374,10 +377,7 @@ impl Inner {
                 if self.records.options.collect != CollectLogs::Never {
                     self.save_logs(node, &agent).await;
                 }
-                Err(ProvisionError::permanent(match &*name {
-                    ERASE_STEP => erasure::with_advice(failure),
-                    _ => failure.to_string(),
-                }))
+                erasure::after_failure(&step, failure)
             }
             CommandState::VersionMismatch => Err(ProvisionError::permanent(
                 "the hardware managers of the deploy agent change each time it lists its steps",

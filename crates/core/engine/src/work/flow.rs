@@ -261,11 +261,10 @@ impl FlowWork {
         let of_disks = match self.flow {
             Flow::Clean => {
                 list = erasure::with_raid_steps(view, list, found);
-                erasure::warning(view, &list, &found.inventory)
-                    .or_else(|| erasure::count_before_deletion(view, &list, found))
+                erasure::count(view, &list, found)
             }
             Flow::Deploy => erasure::remember(view, &found.inventory),
-            Flow::Service => None,
+            Flow::Service => Vec::new(),
         };
         let of_plan = match disk_plan::fit(node, self.flow, &mut progress, &mut list, found) {
             Ok(changes) => changes,

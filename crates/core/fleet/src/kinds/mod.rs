@@ -193,8 +193,8 @@ impl Action {
             Self::Sync => runner.run(node, &sync::PowerSync).await,
             Self::Deploy => deploy.as_ref().ok_or("no image")?.run(runner, node).await,
             Self::Release | Self::Erase => {
-                let overwrites = self == Self::Erase;
-                runner.run(node, &Release { overwrites }).await
+                let release = Release::new(&*runner.record(node)?, self == Self::Erase);
+                runner.run(node, &release).await
             }
             Self::Rescue => {
                 let password = request.rescue_password.as_deref().unwrap_or_default();

@@ -5,7 +5,8 @@ use crate::backend::Request;
 use crate::kind::{Failure, Kind, Next, Step, View, check_in_service};
 use crate::retry::Retries;
 use baton_model::disks::Effect;
-use baton_model::hardware::Provided;
+use baton_model::hardware::{DeployInterface, Provided};
+use baton_model::ids::WallMs;
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
@@ -14,7 +15,9 @@ use serde_json::json;
 
 pub(crate) struct Release {
     /// Whether the disks are erased, whatever automated cleaning does.
-    pub(crate) overwrites: bool,
+    overwrites: bool,
+    /// When the node was erased last, before this release.
+    erased_before: Option<WallMs>,
 }
 
 const RETIRED: &str = "it is retired, so only --erase cleans it";
@@ -31,6 +34,30 @@ pub(crate) enum Stage {
 }
 
 impl Release {
+    pub(crate) fn new(node: &NodeRecord, overwrites: bool) -> Self {
+        Self {
+            overwrites,
+            erased_before: node.last_erasure().map(|record| record.at),
+        }
+    }
+
+    /// Fails an erasure without a new record, or with one that would have failed it.
+    fn check_erased(&self, node: &NodeRecord) -> Result<(), Failure> {
+        let is_erased = node.last_erasure().is_some_and(|record| {
+            Some(record.at) != self.erased_before
+                && (record.array().is_none() || node.skips_disks())
+        });
+        // The deploy interface `fake` has no disks, and leaves no record.
+        if !self.overwrites || is_erased || node.interfaces.deploy == DeployInterface::Fake {
+            return Ok(());
+        }
+        let state = node.provision_state;
+        Err(
+            format!("it is {state}, but not erased, because somebody has waived the erasure")
+                .into(),
+        )
+    }
+
     /// Describes what the release does to the disks of a node, for a preview.
     pub(crate) fn effect(&self, node: &NodeRecord, provided: Provided) -> String {
         if node.protected || node.maintenance {
@@ -75,7 +102,10 @@ impl Kind for Release {
         let may_be_erased = last != Stage::Nothing;
         let must_overwrite =
             (self.overwrites && !may_be_erased || is_owed) && last < Stage::Overwriting;
-        let end = |text: &str| Ok(Step::Report(with_kept_disks(text, node), Stage::Ended));
+        let end = |text: &str| {
+            self.check_erased(node)?;
+            Ok(Step::Report(with_kept_disks(text, node), Stage::Ended))
+        };
         let (request, next) = match state {
             _ if can_undeploy => (Request::verb(Verb::Delete), Stage::Undeploying),
             _ if node.has_instance() => {
@@ -114,5 +144,42 @@ impl Kind for Release {
             return Ok(Step::Send(Request::Protect(ProtectionKind::Erasure), last));
         }
         Ok(Step::Send(request, next))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use baton_model::disks::{AgentErasure, DiskRecord, ErasureRecord};
+
+    #[test]
+    fn an_erasure_succeeds_only_with_a_new_record() {
+        let erased_at = |at: Option<u64>| {
+            let mut node = NodeRecord::default();
+            node.interfaces.deploy = DeployInterface::Direct;
+            let (record, _) = ErasureRecord::of(&node, &AgentErasure::default(), true);
+            let erasure = at.map(|at| ErasureRecord {
+                at: WallMs(at),
+                ..record
+            });
+            node.disks = Some(
+                DiskRecord {
+                    erasure,
+                    ..DiskRecord::default()
+                }
+                .into(),
+            );
+            node
+        };
+        for (overwrites, before, after, succeeds) in [
+            (true, None, None, false),
+            (true, Some(1), Some(1), false),
+            (true, None, Some(1), true),
+            (true, Some(1), Some(2), true),
+            (false, None, None, true),
+        ] {
+            let release = Release::new(&erased_at(before), overwrites);
+            assert_eq!(release.check_erased(&erased_at(after)).is_ok(), succeeds);
+        }
     }
 }

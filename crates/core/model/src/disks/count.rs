@@ -63,7 +63,8 @@ pub(super) fn own(inventory: &Value) -> impl Iterator<Item = &Value> {
         let identity = ["wwn_with_extension", "wwn", "serial"].map(text);
         text("name").starts_with("/dev/")
             && Attachment::of(entry) == Attachment::Local
-            && (identity.iter().all(String::is_empty) || seen.insert(identity))
+            && (identity.iter().all(String::is_empty)
+                || seen.insert((identity, entry["size"].as_u64())))
     })
 }
 
@@ -80,7 +81,7 @@ pub fn counted(node: &NodeRecord, inventory: &Value) -> Box<[Disk]> {
 pub struct Missing {
     /// Names them.
     pub text: String,
-    /// False if a new RAID volume or `skip_block_devices` can explain the difference.
+    /// False if changed RAID volumes or `skip_block_devices` can explain the difference.
     pub is_certain: bool,
 }
 
@@ -88,15 +89,14 @@ pub struct Missing {
 /// missing.
 #[must_use]
 pub fn missing(node: &NodeRecord, known: &[Disk], inventory: &Value) -> Option<Missing> {
-    let is_alike = |one: &Disk, other: &Disk| (&one.model, one.size) == (&other.model, other.size);
     let (hints, mut lost, mut new) = (skip_hints(node), known.to_vec(), Vec::new());
-    for entry in own(inventory) {
+    // An older agent can have shown a remote disk as a local one.
+    let attached = entries(inventory).filter(|entry| Attachment::of(entry) != Attachment::Local);
+    for entry in own(inventory).chain(attached) {
         let disk = Disk::of(entry);
-        let is_same = |one: &Disk| {
-            one.serial == disk.serial && (!disk.serial.is_empty() || is_alike(one, &disk))
-        };
-        match lost.iter().position(is_same) {
+        match lost.iter().position(|one| one.is_same(&disk)) {
             Some(at) => drop(lost.remove(at)),
+            None if Attachment::of(entry) != Attachment::Local => {}
             None if is_skipped(&hints, entry) == Some(true) => {}
             None => new.push(disk),
         }
@@ -110,11 +110,14 @@ pub fn missing(node: &NodeRecord, known: &[Disk], inventory: &Value) -> Option<M
             is_certain: entries(inventory).next().is_none(),
         });
     }
-    let volumes = node.raid_config.to_map().remove("logical_disks");
-    let volumes = volumes.as_ref().and_then(Value::as_array).into_iter();
-    let has_controller = volumes.flatten().any(|one| one["controller"] != "software");
-    let may_be_volume =
-        |disk: &Disk| has_controller || !known.iter().any(|one| is_alike(one, disk));
+    // Any new disk can be a volume of the lost ones. Two volumes with one serial number can become
+    // one that looks like either.
+    let is_volume = |disk: &Disk| {
+        let twins = known.iter().filter(|one| one.serial == disk.serial);
+        !disk.serial.is_empty()
+            && twins.count() > 1
+            && own(inventory).any(|entry| Disk::of(entry).serial == disk.serial)
+    };
     // An entry that matches no disk can have been added for one that is gone.
     let may_name_lost = |hints: &Hints| {
         let mut stored = hints.clone();
@@ -135,6 +138,8 @@ pub fn missing(node: &NodeRecord, known: &[Disk], inventory: &Value) -> Option<M
             known.len(),
             list(&lost)
         ),
-        is_certain: !new.iter().any(may_be_volume) && !hints.iter().any(may_name_lost),
+        is_certain: new.is_empty()
+            && !lost.iter().all(is_volume)
+            && !hints.iter().any(may_name_lost),
     })
 }

@@ -3,6 +3,8 @@
 use super::count::{Missing, counted, entries, missing};
 use super::node::{is_skipped, skip_hints};
 use super::record::{AgentErasure, DISKS_MAX, Disk, ErasureRecord, Fate, is_array, text};
+use super::remote::is_kept;
+use super::skipped::skipped_arrays;
 use crate::ids::WallMs;
 use crate::node::protection::ProtectionKind;
 use crate::node::record::NodeRecord;
@@ -19,7 +21,7 @@ impl ErasureRecord {
     ) -> (Self, Option<Missing>) {
         let (mut inventory, hints) = (Value::Object(found.inventory.to_map()), skip_hints(node));
         let has_inventory = inventory["disks"].is_array();
-        let handled = found.handled.as_deref();
+        let handled = found.handled_disks();
         let is_handled = |entry: &Value| Some(handled?.iter().any(|name| entry["name"] == **name));
         let is_array = |entry: &Value| is_array(&text(&entry["name"]));
         let is_unlisted = |name: &&str| !entries(&inventory).any(|entry| entry["name"] == *name);
@@ -30,9 +32,21 @@ impl ErasureRecord {
             .filter(is_unlisted);
         let unlisted = Vec::from_iter(unlisted.map(|name| json!({"name": name})));
         let all = Vec::from_iter(entries(&inventory).chain(&unlisted).take(DISKS_MAX));
+        let listed = inventory["disks"].as_array().map_or(0, Vec::len);
+        let total = listed.max(handled.map_or(0, <[_]>::len));
+        let too_many = (total > DISKS_MAX).then(|| {
+            format!("baton counts and records only the first {DISKS_MAX} of {total} disks")
+        });
         // The result lists a disk that was skipped as a RAID member like one that was erased.
         let has_array = all.iter().any(|entry| is_array(entry));
-        let fate = |entry: &Value| match (is_handled(entry), is_skipped(&hints, entry)) {
+        let on_skipped = skipped_arrays(node, &inventory);
+        let is_spared = |entry: &Value| match is_kept(node, entry) || on_skipped.contains(&entry) {
+            true => Some(true),
+            false => is_skipped(&hints, entry),
+        };
+        let fate = |entry: &Value| match (is_handled(entry), is_spared(entry)) {
+            // An array that has appeared late can have members that the agent has skipped.
+            (Some(false), Some(false)) if is_array(entry) => Fate::Unknown,
             (Some(false), _) | (None, Some(true)) => Fate::Kept,
             (Some(true), _) if !has_array || is_array(entry) => Fate::Erased,
             _ => Fate::Unknown,
@@ -47,11 +61,7 @@ impl ErasureRecord {
             });
             all.extend(unlisted);
         }
-        let stored = node
-            .disks
-            .as_ref()
-            .map(|disks| &*disks.known)
-            .unwrap_or_default();
+        let stored = node.known_disks();
         // An inventory can be older than a deployment with fewer disks.
         let by_inspection = || {
             let found =
@@ -62,13 +72,18 @@ impl ErasureRecord {
             })
         };
         let missed = missing(node, stored, &inventory).or_else(by_inspection);
-        let missed = missed.filter(|_| has_inventory);
+        let missed = missed.filter(|_| has_inventory).map(|one| Missing {
+            // The disk can be among those beyond the limit.
+            is_certain: one.is_certain && too_many.is_none(),
+            ..one
+        });
         let skips_read_only =
             found.options.to_map().get("erase_skip_read_only") == Some(&Value::Bool(true));
         let warnings = [
             missed.as_ref().map(|one| one.text.as_str()),
+            too_many.as_deref(),
             (!has_inventory).then_some("the agent has sent no inventory, so a disk may be missing"),
-            (!has_deleted_raid).then_some("the agent reports a disk with a member of a software RAID as erased, although it skips it"),
+            (!has_deleted_raid || has_array).then_some("the agent reports a disk with a member of a software RAID as erased, although it skips it"),
             skips_read_only
                 .then_some("the agent reports a read-only disk as erased, although it skips it"),
         ];
@@ -105,11 +120,27 @@ impl NodeRecord {
 }
 
 impl AgentErasure {
+    /// Returns the disks in the step's result. A site's own hardware manager may return anything,
+    /// so a result counts only if it has nothing but devices.
+    fn handled_disks(&self) -> Option<&[Box<str>]> {
+        let names = self.handled.as_deref().filter(|names| !names.is_empty())?;
+        let is_list = names.iter().all(|name| name.starts_with("/dev/"));
+        is_list.then_some(names)
+    }
+
+    /// Returns a local disk that the step has left out without a reason, as when it appears late.
+    #[must_use]
+    pub fn left_out(&self, node: &NodeRecord) -> Option<Disk> {
+        let (handled, inventory) = (self.handled_disks()?, self.inventory.to_map().into());
+        let mut disks = counted(node, &inventory).into_iter();
+        disks.find(|disk| !handled.contains(&disk.name))
+    }
+
     /// Returns the disks that the next erasure has to find, unless those are fewer than before.
     #[must_use]
     pub fn known(&self, node: &NodeRecord) -> Option<Box<[Disk]>> {
         let found = counted(node, &Value::Object(self.inventory.to_map()));
-        let before = node.disks.as_ref().map_or(0, |disks| disks.known.len());
+        let before = node.known_disks().len();
         (found.len() >= before.max(1)).then_some(found)
     }
 }

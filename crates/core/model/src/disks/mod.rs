@@ -9,6 +9,7 @@ mod plan;
 mod record;
 mod remote;
 mod root_volume;
+mod skipped;
 mod software_raid;
 mod steps;
 mod system;
@@ -24,6 +25,8 @@ pub use record::{AgentErasure, Disk, DiskRecord, ERASE_STEP, ErasureRecord, Fate
 pub use record::{Instances, KeepReason, RemoteDisk};
 pub use remote::{RemoteDisks, without_kept_members};
 pub use root_volume::{APPLY_RAID, NoRootVolume, arrays};
-pub use software_raid::{is_software_raid, software_raid};
+pub use skipped::{has_skipped_disks, skipped_arrays};
+pub use software_raid::{has_root_array, has_software_raid, is_software_raid};
+pub use software_raid::{software_raid, with_members, with_software_raid};
 pub use steps::CleaningSteps;
 pub use system::NoSystemDisk;

@@ -61,6 +61,12 @@ impl NodeRecord {
         self.disks.as_ref()?.erasure.as_ref()
     }
 
+    /// Returns the disks that an erasure has to find.
+    #[must_use]
+    pub fn known_disks(&self) -> &[super::Disk] {
+        self.disks.as_ref().map_or(&[], |disks| &disks.known)
+    }
+
     /// Returns the disk that has the system, if the deployment has recorded it.
     #[must_use]
     pub fn system_disk(&self) -> Option<&SystemDisk> {

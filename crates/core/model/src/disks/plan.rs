@@ -7,6 +7,7 @@ use super::node::{hints, is_skipped, skip_hints};
 use super::record::Disk;
 use super::remote::{is_kept, kept_hints};
 use super::root_volume::{NoRootVolume, arrays, find_new_root_volume, find_root_volume};
+use super::skipped::array_hints;
 use super::software_raid::{is_software, may_name, volumes};
 use super::system::{NAME_A_DISK, NoSystemDisk, find_system_disk, rebuild_disk};
 use crate::hardware::DeployInterface;
@@ -179,7 +180,7 @@ impl<'a> DiskPlan<'a> {
     /// the inventory of the last inspection; only [`Target::SystemDisk`] needs it.
     #[must_use]
     pub fn new(node: &NodeRecord, work: Work, inventory: &'a Value, inspected: &Value) -> Self {
-        let skipped = kept_hints(node, inventory);
+        let skipped = [kept_hints(node, inventory), array_hints(node, inventory)].concat();
         let (image, names_image_disk, stop) = match known_disk(node, work, inventory, inspected) {
             Ok(Some(disk)) => (Choice::Disk(disk), true, too_small(disk, work)),
             Ok(None) if work.target == Target::Nothing => (Choice::Unknown, false, None),
@@ -252,7 +253,8 @@ fn choice_of_agent<'a>(
         return (Choice::Unknown, None);
     };
     let hints = hints(node);
-    let mut skipped = Vec::from_iter(skip_hints(node).into_iter().map(Value::Object));
+    let skipped = [skip_hints(node), array_hints(node, inventory)].concat();
+    let mut skipped = Vec::from_iter(skipped.into_iter().map(Value::Object));
     let remote = match choose(disks, hints.as_ref(), &skipped.clone().into()) {
         Choice::Disk(disk) if is_kept(node, disk) => Some(Stop::Remote(Disk::of(disk))),
         _ => None,

@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::fmt;
 
-/// The most disks of one machine that are stored. The largest storage servers have about 110.
-pub(super) const DISKS_MAX: usize = 128;
+/// The most disks of one machine that are stored. A server with eight shelves has about 850. The
+/// record of so many takes a fifth of the largest log entry.
+pub(super) const DISKS_MAX: usize = 1024;
 /// The length of a text from the agent. Models and serial numbers have up to 40 characters.
 pub(super) const TEXT_CHARS_MAX: usize = 48;
 
@@ -38,6 +39,13 @@ impl Disk {
             serial: text(&entry["serial"]),
             size: entry["size"].as_u64().unwrap_or_default(),
         }
+    }
+
+    /// Whether this is `other` at another boot. The volumes of a controller can share a serial
+    /// number, so the size counts too.
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        (&self.serial, self.size) == (&other.serial, other.size)
+            && (!self.serial.is_empty() || self.model == other.model)
     }
 }
 
@@ -211,10 +219,12 @@ pub struct ErasureRecord {
 }
 
 impl ErasureRecord {
-    /// Returns a software RAID that the agent has seen. It skips the disks of its members.
+    /// Returns a software RAID that the agent has seen, unless it is kept on purpose. The agent
+    /// skips the disks of its members.
     #[must_use]
     pub fn array(&self) -> Option<&Disk> {
-        let mut disks = self.disks.iter().map(|(disk, _)| disk);
+        let given_up = self.disks.iter().filter(|(_, fate)| *fate != Fate::Kept);
+        let mut disks = given_up.map(|(disk, _)| disk);
         disks.find(|disk| is_array(&disk.name))
     }
 }

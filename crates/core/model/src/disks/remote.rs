@@ -1,7 +1,7 @@
 //! Finds the remote disks, such as LUNs, that can have the data of another machine (ADR 77).
 
 use super::count::{Attachment, entries, own};
-use super::node::hints;
+use super::node::{hints, is_skipped, skip_hints};
 use super::record::{KeepReason, RemoteDisk, SystemDisk};
 use super::root_volume::{OVERHEAD_BYTES_MAX, arrays};
 use super::software_raid::{is_software, volumes};
@@ -267,9 +267,10 @@ pub fn without_kept_members(
     inventory: &Value,
 ) -> Result<Value, &'static str> {
     let is_array = |entry: &Value| arrays(inventory).any(|array| array == entry);
+    let skipped = skip_hints(node);
     let (kept, free): (Vec<_>, Vec<_>) = entries(inventory)
         .filter(|entry| !is_array(entry))
-        .partition(|entry| is_kept(node, entry));
+        .partition(|entry| is_kept(node, entry) || is_skipped(&skipped, entry) == Some(true));
     let named = |disk: &Value| {
         let serial = &disk["serial"];
         let is_unique = entries(inventory).filter(|one| one["serial"] == *serial);
@@ -300,7 +301,7 @@ pub fn without_kept_members(
             };
             let chosen: Option<Value> = members.iter().map(&mut take).collect();
             volume["physical_disks"] =
-                chosen.ok_or("its software RAID could take a remote disk that is kept")?;
+                chosen.ok_or("its software RAID could take a disk that is kept")?;
         }
     }
     Ok(config)

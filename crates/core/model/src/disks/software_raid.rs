@@ -1,11 +1,19 @@
-//! Fits a recorded software RAID to the disks that a machine has today.
+//! Records which disks a software RAID has, and finds them again after an erasure (ADR 74).
+//!
+//! The agent returns the request as its result, and a request without `physical_disks` means all
+//! disks of that boot. So baton adds the members before it stores `raid_config`.
 
-use super::count::{entries, own};
+use super::count::{Attachment, entries, own};
+use super::node::{is_skipped, skip_hints};
 use super::record::Disk;
-use crate::hardware::root_device::choice::matches;
+use super::root_volume::arrays;
+use crate::hardware::root_device::choice::{Choice, choose, hints_in, matches, names_one_disk};
 use crate::json::Json;
 use crate::node::record::NodeRecord;
 use serde_json::{Value, json};
+
+/// What identifies a disk at every boot, best first.
+const IDENTIFIERS: [&str; 4] = ["serial", "wwn_with_extension", "wwn", "by_path"];
 
 pub(super) fn volumes(config: &Json) -> Vec<Value> {
     match config.to_map().remove("logical_disks") {
@@ -18,6 +26,10 @@ pub(super) fn is_software(volume: &Value) -> bool {
     volume["controller"] == "software"
 }
 
+fn software_volumes(config: &Json) -> Vec<Value> {
+    volumes(config).into_iter().filter(is_software).collect()
+}
+
 /// Whether a RAID configuration has volumes, and all of them are software RAID.
 #[must_use]
 pub fn is_software_raid(config: &Json) -> bool {
@@ -25,10 +37,29 @@ pub fn is_software_raid(config: &Json) -> bool {
     !all.is_empty() && all.iter().all(is_software)
 }
 
-/// Returns the hints in `physical_disks` of all volumes.
-fn members(volumes: &[Value]) -> impl Iterator<Item = &Value> {
-    let lists = volumes.iter().map(|one| one["physical_disks"].as_array());
-    lists.flatten().flatten()
+/// Whether a RAID configuration has a software RAID.
+#[must_use]
+pub fn has_software_raid(config: &Json) -> bool {
+    volumes(config).iter().any(is_software)
+}
+
+/// Returns a RAID configuration with `software` in place of its software volumes.
+#[must_use]
+pub fn with_software_raid(config: &Json, software: &[Value]) -> Json {
+    let mut all = volumes(config);
+    all.retain(|volume| !is_software(volume));
+    all.extend_from_slice(software);
+    if all.is_empty() {
+        return Json::EMPTY;
+    }
+    let mut config = config.to_map();
+    config.insert("logical_disks".to_owned(), all.into());
+    Json::from_map(&config)
+}
+
+/// Returns the hints in `physical_disks` of a volume.
+fn members(volume: &Value) -> &[Value] {
+    volume["physical_disks"].as_array().map_or(&[], |all| all)
 }
 
 pub(super) fn may_name(member: &Value, entry: &Value) -> bool {
@@ -36,87 +67,264 @@ pub(super) fn may_name(member: &Value, entry: &Value) -> bool {
     hints.is_none_or(|hints| matches(entry, hints) != Some(false))
 }
 
-/// Returns the software RAID of `config`, for an agent with this `inventory` that has erased all
-/// disks. If a member was replaced, that is the node's corrected `target_raid_config`. Otherwise
-/// the member becomes a disk that no volume names: a new one, or the nearest in size.
-#[must_use]
-pub fn software_raid(node: &NodeRecord, config: &Json, inventory: &Value) -> Option<Value> {
-    let software = |config| Vec::from_iter(volumes(config).into_iter().filter(is_software));
-    let (mut wanted, target) = (software(config), software(&node.target_raid_config));
-    let is_lost = |member: &&Value| !entries(inventory).any(|entry| may_name(member, entry));
-    let mut lost = Vec::new();
-    for member in members(&wanted).filter(is_lost) {
-        if !lost.contains(member) && inventory["disks"].is_array() {
-            lost.push(member.clone());
-        }
-    }
-    if !lost.is_empty() && !target.is_empty() && members(&target).find(is_lost).is_none() {
-        return Some(json!({"logical_disks": target}));
-    }
+fn names(member: &Value, entry: &Value) -> bool {
+    let hints = member.as_object();
+    hints.is_some_and(|hints| matches(entry, hints) == Some(true))
+}
 
-    let (named, mut spares): (Vec<_>, Vec<_>) =
-        own(inventory).partition(|entry| members(&wanted).any(|member| may_name(member, entry)));
-    let size = named.first().map_or(0, |entry| Disk::of(entry).size);
-    let known = node.disks.as_ref().map_or(&[][..], |disks| &disks.known);
-    spares.sort_by_key(|entry| {
-        let disk = Disk::of(entry);
-        let is_known = known.iter().any(|one| one.serial == disk.serial);
-        (is_known, disk.size.abs_diff(size))
-    });
-    for (lost, spare) in lost.iter().zip(spares) {
+fn is_identifier(member: &Value) -> bool {
+    member.as_object().is_some_and(names_one_disk)
+}
+
+fn has_identified_members(volume: &Value) -> bool {
+    !members(volume).is_empty() && members(volume).iter().all(is_identifier)
+}
+
+/// Returns the entries of an inventory that can be members.
+fn candidates(inventory: &Value) -> Vec<&Value> {
+    let all = entries(inventory);
+    Vec::from_iter(all.filter(|entry| Attachment::of(entry) != Attachment::Array))
+}
+
+/// Returns a hint that fits `disk`, and no other of `disks`. The name is the last resort.
+fn identify(disk: &Value, disks: &[&Value]) -> Value {
+    let keys = IDENTIFIERS.into_iter();
+    let mut hints = keys.map(|key| json!({key: disk[key]}));
+    let is_unique = |hint: &Value| disks.iter().filter(|one| names(hint, one)).count() == 1;
+    let found = hints.find(|hint| names(hint, disk) && is_unique(hint));
+    found.unwrap_or_else(|| json!({"name": disk["name"]}))
+}
+
+/// Returns the volume with the members that the agent chooses among `disks`: for each hint the
+/// first fit that is left, and without hints all (`raid_utils.py`, `get_block_devices_for_raid`).
+/// `all` has the disks from which the members must be told apart.
+fn with_chosen_members(volume: &Value, disks: &[&Value], all: &[&Value]) -> Option<Value> {
+    let mut left = disks.to_vec();
+    let mut take = |member: &Value| {
+        let fits = disks.iter().filter(|disk| names(member, disk)).count();
+        if is_identifier(member) && fits <= 1 {
+            left.retain(|disk| !names(member, disk));
+            return Some(member.clone());
+        }
+        let first = left.iter().position(|disk| may_name(member, disk))?;
+        Some(identify(left.remove(first), all))
+    };
+    let chosen: Vec<Value> = match members(volume) {
+        [] => disks.iter().map(|disk| identify(disk, all)).collect(),
+        hints => hints.iter().map(&mut take).collect::<Option<_>>()?,
+    };
+    let mut volume = volume.clone();
+    volume["physical_disks"] = chosen.into();
+    (members(&volume).len() >= 2).then_some(volume)
+}
+
+/// Returns the RAID configuration that an agent with this `inventory` has just created, with the
+/// members of its software volumes.
+#[must_use]
+pub fn with_members(config: &Json, inventory: &Value) -> Json {
+    let disks = candidates(inventory);
+    let all = software_volumes(config).into_iter();
+    let all = all.map(|volume| with_chosen_members(&volume, &disks, &disks));
+    match all.collect::<Option<Vec<_>>>() {
+        Some(all) if !all.is_empty() => with_software_raid(config, &all),
+        _ => config.clone(),
+    }
+}
+
+/// Returns the volumes of a record that does not identify their members. These are among the disks
+/// that the machine is known to have had, whatever was added since.
+fn with_known_members(node: &NodeRecord, wanted: &[Value], today: &[&Value]) -> Option<Vec<Value>> {
+    let (mut left, mut then, mut all) = (today.to_vec(), Vec::new(), Vec::new());
+    for known in node.known_disks() {
+        let Disk { model, serial, .. } = known;
+        let mut entry = match left.iter().position(|one| known.is_same(&Disk::of(one))) {
+            Some(at) => left.remove(at).clone(),
+            None if serial.is_empty() => return None,
+            None => json!({"model": model, "serial": serial, "size": known.size}),
+        };
+        // A hint with a name has meant the name of that time.
+        if !serial.is_empty() && today.iter().filter(|one| one["serial"] == **serial).count() < 2 {
+            entry["name"] = (*known.name).into();
+        }
+        then.push(entry);
+    }
+    all.extend(then.iter().chain(left));
+    // A machine with two disks leaves no choice.
+    let disks = match node.known_disks() {
+        [] if today.len() == 2 => today.to_vec(),
+        _ => Vec::from_iter(&then),
+    };
+    let identified = |volume: &Value| match has_identified_members(volume) {
+        true => Some(volume.clone()),
+        false => with_chosen_members(volume, &disks, &all),
+    };
+    wanted.iter().map(identified).collect()
+}
+
+/// Puts a new disk in the place of each member that is gone: the nearest in size that is large
+/// enough. Returns `None` if there are too few.
+fn with_replacements(
+    node: &NodeRecord,
+    mut wanted: Vec<Value>,
+    inventory: &Value,
+) -> Option<Vec<Value>> {
+    let (today, known, skipped) = (candidates(inventory), node.known_disks(), skip_hints(node));
+    let named = Vec::from_iter(wanted.iter().flat_map(members).cloned());
+    let is_spare = |entry: &&Value| {
+        !known.is_empty()
+            && !known.iter().any(|one| one.is_same(&Disk::of(entry)))
+            && !named.iter().any(|member| may_name(member, entry))
+            && is_skipped(&skipped, entry) == Some(false)
+    };
+    let mut spares = Vec::from_iter(own(inventory).filter(is_spare));
+    for member in &named {
+        let has_member = |volume: &&Value| members(volume).contains(member);
+        let is_present = today.iter().any(|entry| may_name(member, entry));
+        let Some(volume) = wanted.iter().find(has_member).filter(|_| !is_present) else {
+            continue;
+        };
+        let is_peer = |entry: &&&Value| members(volume).iter().any(|one| may_name(one, entry));
+        let peers = today.iter().filter(is_peer).map(|one| Disk::of(one).size);
+        let former = known.iter().find(|one| member["serial"] == *one.serial);
+        let size = former.map(|one| one.size).or(peers.min())?;
+        // Disks of one nominal size differ by a few percent.
+        let sizes = spares.iter().map(|one| Disk::of(one).size).enumerate();
+        let sizes = sizes.filter(|(_, spare)| *spare >= size - size / 10);
+        let (nearest, _) = sizes.min_by_key(|(_, spare)| spare.abs_diff(size))?;
+        let spare = identify(spares.remove(nearest), &today);
         let lists = wanted.iter_mut();
         let lists = lists.filter_map(|one| one.get_mut("physical_disks")?.as_array_mut());
-        for member in lists.flatten().filter(|member| *member == lost) {
-            *member = json!({"name": spare["name"]});
+        for place in lists.flatten().filter(|place| *place == member) {
+            place.clone_from(&spare);
         }
     }
-    (!wanted.is_empty()).then(|| json!({"logical_disks": wanted}))
+    Some(wanted)
+}
+
+/// Returns the software volumes of `raid_config` as an agent with this `inventory` can create them
+/// again: on their own members, or on their replacements. A corrected `target_raid_config` names a
+/// replacement. Returns `None` if there are no such volumes, or if a member is unknown or gone.
+#[must_use]
+pub fn software_raid(node: &NodeRecord, inventory: &Value) -> Option<Vec<Value>> {
+    let (recorded, today) = (software_volumes(&node.raid_config), candidates(inventory));
+    let is_identified = |all: &[Value]| !all.is_empty() && all.iter().all(has_identified_members);
+    if recorded.is_empty() || !inventory["disks"].is_array() {
+        return Some(recorded).filter(|all| is_identified(all));
+    }
+    let is_complete = |all: &[Value]| {
+        let mut named = all.iter().flat_map(members);
+        named.all(|member| today.iter().any(|entry| may_name(member, entry)))
+    };
+    let wanted = match is_identified(&recorded) {
+        true => recorded,
+        false => with_known_members(node, &recorded, &today)?,
+    };
+    let target = software_volumes(&node.target_raid_config);
+    if !is_complete(&wanted) && is_identified(&target) && is_complete(&target) {
+        return Some(target);
+    }
+    with_replacements(node, wanted, inventory)
+}
+
+/// Whether the system has run from an array of this `inventory`, or the next one is meant to.
+#[must_use]
+pub fn has_root_array(node: &NodeRecord, inventory: &Value) -> bool {
+    let properties = node.properties.to_map();
+    let hints = hints_in(&node.instance_info.summary_map(), &properties);
+    let skipped = properties.get("skip_block_devices").unwrap_or(&Value::Null);
+    let disks = Vec::from_iter(entries(inventory).cloned());
+    let chosen = choose(&disks, hints.as_ref(), skipped);
+    arrays(inventory).any(|array| {
+        let written = node.system_array_bytes();
+        written.is_some() && array["size"].as_u64() == written
+            || chosen == Choice::Disk(array) && (hints.is_some() || node.system_disk().is_none())
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::disks::counted;
-    use crate::ids::{NodeId, WallMs};
 
-    fn mirror(second: &Value) -> Value {
-        let volume = json!({"controller": "software", "physical_disks": [{"serial": "A"}, second]});
-        json!({"logical_disks": [volume, volume]})
-    }
-
-    /// The disk `D` is smaller than the others.
+    /// Each letter is a serial number. The disk `S` is smaller than the others, and `L` is larger.
     fn inventory(serials: &str) -> Value {
-        let disk = |serial| json!({"name": format!("/dev/{serial}"), "serial": serial, "size": 2 - u64::from(serial == 'D')});
-        json!({"disks": Vec::from_iter(serials.chars().map(disk))})
+        let disk = |(serial, name)| {
+            let size = 200 - 100 * u64::from(serial == 'S') + 800 * u64::from(serial == 'L');
+            json!({"name": format!("/dev/sd{name}"), "serial": serial, "size": size})
+        };
+        json!({"disks": Vec::from_iter(serials.chars().zip('a'..).map(disk))})
+    }
+
+    fn config(members: &Value) -> Json {
+        let volume = json!({"controller": "software", "physical_disks": members});
+        Json::parse(&json!({"logical_disks": [volume, volume]}).to_string()).unwrap()
+    }
+
+    fn mirror(serials: &str) -> Json {
+        config(&serials.chars().map(|one| json!({"serial": one})).collect())
+    }
+
+    fn again(recorded: &Json, target: &str, known: &str, today: &Value) -> Option<Json> {
+        let mut node = NodeRecord::default();
+        (node.raid_config, node.target_raid_config) = (recorded.clone(), mirror(target));
+        let disks = counted(&node, &inventory(known));
+        node.edit_disks(|record| record.known = disks);
+        software_raid(&node, today).map(|all| with_software_raid(recorded, &all))
     }
 
     #[test]
-    fn a_remote_member_is_not_lost() {
-        let (config, mut found) = (mirror(&json!({"serial": "B"})), inventory("ABC"));
-        found["disks"][1]["tran"] = "fc".into();
-        let node = NodeRecord::new(NodeId(uuid::Uuid::nil()), "ipmi".into(), WallMs(0));
-        let stored = Json::from_map(config.as_object().unwrap());
-        assert_eq!(software_raid(&node, &stored, &found), Some(config));
-    }
-
-    #[test]
-    fn a_replaced_member_is_found() {
-        let config = |serial| mirror(&json!({"serial": serial}));
-        let stored = |serial| Json::from_map(config(serial).as_object().unwrap());
-        let new = || mirror(&json!({"name": "/dev/N"}));
-        for (known, found, target, expected) in [
-            ("ABC", "ABC", "C", config("B")),
-            ("ABC", "ACN", "B", new()),
-            ("ADN", "ADN", "B", new()),
-            ("ACN", "ACN", "N", config("N")),
-            ("AB", "A", "B", config("B")),
-        ] {
-            let mut node = NodeRecord::new(NodeId(uuid::Uuid::nil()), "ipmi".into(), WallMs(0));
-            node.target_raid_config = stored(target);
-            let disks = counted(&node, &inventory(known));
-            node.edit_disks(|record| record.known = disks);
-            let made = software_raid(&node, &stored("B"), &inventory(found));
-            assert_eq!(made, Some(expected), "{known} {found}");
+    fn the_record_names_the_members_that_the_agent_has_chosen() {
+        let names = json!([{"name": "/dev/sdc"}, {"name": "/dev/sda"}]);
+        for (request, expected) in [(Value::Null, "ABC"), (names, "CA")] {
+            let made = with_members(&config(&request), &inventory("ABC"));
+            assert_eq!(made, mirror(expected));
         }
+        let mut volumes = inventory("AA");
+        (volumes["disks"][0]["wwn"], volumes["disks"][1]["wwn"]) = ("0x1".into(), "0x2".into());
+        let expected = config(&json!([{"wwn": "0x1"}, {"wwn": "0x2"}]));
+        assert_eq!(with_members(&mirror("AA"), &volumes), expected);
+        assert_eq!(with_members(&mirror(""), &Value::Null), mirror(""));
+    }
+
+    #[test]
+    fn a_mirror_returns_only_on_its_members_or_their_replacement() {
+        for (target, known, today, expected) in [
+            ("AC", "ABC", "CBAN", Some("AB")),
+            ("AB", "ABC", "ACN", Some("AN")),
+            ("", "ABC", "ALCN", Some("AN")),
+            ("", "AB", "NM", Some("NM")),
+            ("AC", "ABC", "AC", Some("AC")),
+            // A disk that the machine has had before is no replacement.
+            ("", "ABC", "AC", None),
+            ("", "", "AC", None),
+            ("", "AB", "AS", None),
+            ("", "AB", "A", None),
+        ] {
+            let made = again(&mirror("AB"), target, known, &inventory(today));
+            assert_eq!(made, expected.map(mirror), "{known} {today}");
+        }
+        let mut remote = inventory("ABC");
+        remote["disks"][1]["tran"] = "fc".into();
+        for today in [remote, Value::Null] {
+            assert_eq!(again(&mirror("AB"), "", "AC", &today), Some(mirror("AB")));
+        }
+    }
+
+    #[test]
+    fn a_mirror_without_recorded_members_returns_on_the_known_disks() {
+        let names = config(&json!([{"name": "/dev/sda"}, {"name": "/dev/sdb"}]));
+        for (recorded, known, today, expected) in [
+            (mirror(""), "AB", "AB", Some("AB")),
+            (mirror(""), "AB", "LABC", Some("AB")),
+            (mirror(""), "AB", "AN", Some("AN")),
+            (mirror(""), "", "AB", Some("AB")),
+            (mirror(""), "", "ABC", None),
+            (mirror(""), "AB", "A", None),
+            (names, "ABC", "CAB", Some("AB")),
+        ] {
+            let made = again(&recorded, "", known, &inventory(today));
+            assert_eq!(made, expected.map(mirror), "{known} {today}");
+        }
+        assert_eq!(again(&mirror(""), "", "AB", &Value::Null), None);
     }
 }

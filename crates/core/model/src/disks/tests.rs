@@ -110,10 +110,10 @@ fn only_a_disk_that_is_gone_without_an_explanation_fails_an_erasure() {
         ),
         ("all gone", vec![a.clone()], vec![], Some(true)),
         (
-            "gone and replaced",
+            "a volume of the same model",
             vec![a.clone(), b.clone()],
             vec![disk('a', "C")],
-            Some(true),
+            Some(false),
         ),
         (
             "gone, and a path",
@@ -135,6 +135,58 @@ fn only_a_disk_that_is_gone_without_an_explanation_fails_an_erasure() {
         ),
     ] {
         assert_eq!(verdict(&node_with(&known), &found), expected, "{what}");
+    }
+}
+
+#[test]
+fn merged_volumes_with_one_serial_number_are_not_certainly_missing() {
+    let volume = |letter: char| with(disk(letter, "V"), "wwn", &letter.to_string());
+    let node = node_with(&[volume('a'), volume('b'), volume('c')]);
+    let mut large = volume('d');
+    large["size"] = 960_000_000_000_u64.into();
+    assert_eq!(verdict(&node, &[large]), Some(false));
+    assert_eq!(verdict(&node, &[volume('d')]), Some(false));
+    assert_eq!(verdict(&node, &[]), Some(true));
+}
+
+#[test]
+fn a_disk_that_turns_out_to_be_remote_is_not_missing() {
+    let node = node_with(&[disk('a', "A"), disk('b', "B")]);
+    let lun = with(disk('b', "B"), "tran", "fc");
+    assert_eq!(verdict(&node, &[disk('a', "A"), lun]), None);
+}
+
+#[test]
+fn a_storage_server_misses_a_disk_or_is_warned_of_the_limit() {
+    for (count, expected) in [(170, "169 of 170 disks"), (1100, "first 1024 of 1099")] {
+        let shelf = |at| {
+            with(
+                disk('a', &format!("S{at}")),
+                "name",
+                &format!("/dev/sd{at}"),
+            )
+        };
+        let all = Vec::from_iter((0..count).map(shelf));
+        let (record, _) = ErasureRecord::of(&node_with(&all), &report(&all[1..], ""), true);
+        assert!(record.warnings.iter().any(|one| one.contains(expected)));
+    }
+}
+
+#[test]
+fn only_a_result_with_devices_shows_which_disks_were_left_out() {
+    let both = [disk('a', "A"), disk('b', "B")];
+    let node = node_with(&both);
+    for (keys, is_left) in [
+        (&["erased"][..], false),
+        (&["/dev/sda", "total"], false),
+        (&[], false),
+        (&["/dev/sda"], true),
+    ] {
+        let mut found = report(&both, "");
+        found.handled = Some(keys.iter().map(|key| (*key).into()).collect());
+        let (record, missed) = ErasureRecord::of(&node, &found, true);
+        let left = (missed.is_some(), found.left_out(&node).is_some());
+        assert_eq!((left, record.disks.len()), ((is_left, is_left), 2));
     }
 }
 

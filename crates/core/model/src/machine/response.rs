@@ -112,6 +112,10 @@ pub enum CallResponse {
     /// Response to `RunStep` with a step that installs the system: its disk, if the agent names it.
     #[serde(serialize_with = "Since::<8>::variant")]
     Installed(Option<Box<crate::disks::SystemDisk>>),
+    /// Response to `RunStep` with a step that baton has added and can do without: the agent's
+    /// error. It stays on this conductor.
+    #[serde(serialize_with = "Since::<9>::variant")]
+    StepFailed(Box<str>),
 }
 
 impl CallResponse {

@@ -25,6 +25,10 @@ pub(super) struct Agent {
     /// The entries of its inventory. Without any, it reports nothing about disks.
     pub(super) disks: Vec<serde_json::Value>,
     pub(super) has_own_raid_steps: bool,
+    /// How many erasures an array of `disks` outlasts; with `None`, the agent can delete it.
+    pub(super) array_lives: Option<u32>,
+    /// How many of the steps in `done` belong to earlier boots.
+    pub(super) earlier: usize,
     /// The version of the agent's list of steps.
     pub(super) version: u32,
     /// When the most recently started step ends.
@@ -73,6 +77,7 @@ impl Agent {
         ];
         AgentSteps {
             port: None,
+            may_add_raid_steps: true,
             remote_disks: self.remote_disks.clone(),
             inventory: self.inventory(),
             has_own_raid_steps: self.has_own_raid_steps,
@@ -133,6 +138,16 @@ impl Agent {
                 })));
             }
             ProvisionCall::Agent(AgentCall::ListSteps(flow)) => {
+                if let Some(lives) = self.array_lives {
+                    self.earlier = self.done.len();
+                    let erasures = self
+                        .done
+                        .iter()
+                        .filter(|one| *one == "deploy.erase_devices");
+                    if erasures.count() >= lives as usize {
+                        self.disks.retain(|disk| disk["name"] != "/dev/md127");
+                    }
+                }
                 return Ok(CallResponse::Steps(self.list(*flow)));
             }
             ProvisionCall::Agent(AgentCall::RunStep { flow, version, .. })
@@ -142,7 +157,7 @@ impl Agent {
             }
             ProvisionCall::Agent(AgentCall::RunStep { number, step, .. }) => {
                 let name = baton_model::node::steps::name_of(step);
-                let number = usize::try_from(*number).expect("few");
+                let number = self.earlier + usize::try_from(*number).expect("few");
                 if number == self.done.len() {
                     self.done.push(name.clone());
                     self.ends = now + STEP;
@@ -168,6 +183,11 @@ impl Agent {
                         ..AgentErasure::default()
                     })));
                 } else if name == "raid.delete_configuration" && !self.disks.is_empty() {
+                    let is_array = |disk: &serde_json::Value| disk["name"] == "/dev/md127";
+                    if self.array_lives.is_some() && self.disks.iter().any(is_array) {
+                        return Ok(CallResponse::StepFailed("the array is busy".into()));
+                    }
+                    self.disks.retain(|disk| !is_array(disk));
                     if self.has_own_raid_steps {
                         self.disks.retain(|disk| disk["model"] != "RAID volume");
                     }

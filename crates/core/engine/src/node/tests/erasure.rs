@@ -56,7 +56,11 @@ impl World {
             Ok(NodeResponse::Accepted),
             "{verb:?}"
         );
-        for second in 0..300 {
+        for second in 0..if self.agent.array_lives.is_some() {
+            900
+        } else {
+            300
+        } {
             self.advance(Duration::from_secs(1));
             if takeover == Some(second) {
                 self.rebuild();
@@ -67,6 +71,7 @@ impl World {
                 self.send_heartbeat();
             }
         }
+        self.agent.earlier = 0;
         std::mem::take(&mut self.agent.done)
     }
 
@@ -118,9 +123,15 @@ fn an_owed_erasure_takes_a_software_raid_apart_and_creates_it_again_despite_a_ta
 }
 
 #[test]
-fn only_an_owed_erasure_without_skipped_disks_takes_a_raid_apart() {
+fn only_an_erasure_without_skipped_disks_takes_a_raid_apart() {
     let mut world = World::with_disks(software_raid);
-    assert_eq!(world.work(Verb::Delete, None), [METADATA, ERASE]);
+    assert_eq!(
+        world.work(Verb::Delete, None),
+        [METADATA, DELETE, ERASE, CREATE]
+    );
+    let mut world = World::with_disks(software_raid);
+    world.settings.clean_priorities = [(ERASE.into(), 0)].into();
+    assert_eq!(world.work(Verb::Delete, None), [METADATA]);
     let mut world = World::with_disks(|node| {
         node.properties = object(json!({"skip_block_devices": [{"serial": "B"}]}));
     });
@@ -188,7 +199,7 @@ fn the_cleaning_after_an_erasure_does_not_erase_again_but_the_next_one_does() {
     assert_eq!(world.work(Verb::Clean, None), [DELETE, ERASE]);
     assert_eq!(world.work(Verb::Provide, None), [METADATA]);
     world.work(Verb::Manage, None);
-    assert_eq!(world.work(Verb::Provide, None), [METADATA, ERASE]);
+    assert_eq!(world.work(Verb::Provide, None), [METADATA, DELETE, ERASE]);
 }
 
 #[test]
@@ -238,6 +249,68 @@ fn a_missing_disk_is_only_noted_in_an_ordinary_cleaning_which_lowers_no_count() 
     }
 }
 
+#[test]
+fn an_array_that_the_agent_cannot_delete_is_erased_and_gone_in_a_new_boot() {
+    let rounds = [METADATA, DELETE, ERASE, DELETE, ERASE];
+    let cases = [(true, 1), (false, 1), (false, u32::MAX)];
+    for takeover in (0..330).step_by(47) {
+        for (is_owed, lives) in cases {
+            let mut world = World::with_disks(software_raid);
+            world.agent.disks.push(json!({"name": "/dev/md127"}));
+            world.agent.array_lives = Some(lives);
+            if is_owed {
+                world.owe_erasure();
+            }
+            let mut expected = rounds.to_vec();
+            expected.extend((lives == 1).then_some(CREATE));
+            let steps = world.work(Verb::Delete, Some(takeover));
+            assert_eq!(steps, expected, "{takeover} s: {}", world.last_error());
+            assert_eq!(world.state(), ProvisionState::Available);
+            let record = world.record().last_erasure().expect("a record");
+            assert_eq!(record.warnings.is_empty(), lives == 1);
+        }
+    }
+}
+
+#[test]
+fn only_an_owed_erasure_gives_up_a_root_mirror_that_cannot_return() {
+    for (is_recorded, is_owed) in [(true, true), (true, false), (false, true), (false, false)] {
+        let mut world = World::with_disks(|node| {
+            let members = json!([{"serial": "A"}, {"serial": "GONE"}]);
+            let volume = json!({"controller": "software", "physical_disks": members});
+            if is_recorded {
+                node.raid_config = object(json!({"logical_disks": [volume]}));
+            }
+            node.properties = object(json!({"root_device": {"name": "<in> /dev/"}}));
+        });
+        world.agent.disks.insert(0, json!({"name": "/dev/md127"}));
+        if is_owed {
+            world.owe_erasure();
+        }
+        let steps = world.work(Verb::Delete, None);
+        assert_eq!(world.state(), ProvisionState::Available);
+        assert!(steps.contains(&ERASE.into()) && !steps.contains(&CREATE.into()));
+        assert_eq!(steps.contains(&DELETE.into()), is_owed);
+        let has_config = !world.record().raid_config.is_empty();
+        assert_eq!(has_config, is_recorded && !is_owed);
+        let warnings = world.rows_with("was not created again");
+        assert_eq!(warnings, usize::from(is_recorded && is_owed));
+    }
+}
+
+#[test]
+fn the_record_of_a_mirror_follows_a_replacement_that_a_deployment_has_seen() {
+    let mut world = World::with_disks(software_raid);
+    world.work(Verb::Delete, None);
+    world.agent.disks[1]["serial"] = "NEW".into();
+    world.edit(NodeEdit::InstanceInfo(object(
+        json!({"image_source": "file:///a.raw"}),
+    )));
+    world.work(Verb::Deploy, None);
+    assert!(world.record().raid_config.text().contains("NEW"));
+    assert!(world.work(Verb::Delete, None).contains(&CREATE.into()));
+}
+
 /// Any RAID steps can leave an array.
 #[test]
 fn an_erasure_stays_owed_if_a_software_raid_is_left() {
@@ -250,6 +323,7 @@ fn an_erasure_stays_owed_if_a_software_raid_is_left() {
         });
         world.agent.has_own_raid_steps = has_own_raid_steps;
         world.agent.disks.push(json!({"name": "/dev/md127"}));
+        world.agent.array_lives = Some(u32::MAX);
         world.owe_erasure();
         world.work(Verb::Delete, None);
         assert_eq!(world.record().is_protected_by(Erasure), !skips_disks);

@@ -4,7 +4,9 @@
 use super::catalog::is_agent_defined;
 use baton_model::command::NodeChange;
 use baton_model::disks::{APPLY_RAID, DiskPlan, NEXT_IMAGE, ROOT_VOLUME, Work};
-use baton_model::disks::{arrays, is_software_raid, without_kept_members};
+use baton_model::disks::{
+    arrays, has_skipped_disks, is_software_raid, skipped_arrays, without_kept_members,
+};
 use baton_model::json::Json;
 use baton_model::machine::{AgentSteps, Flow};
 use baton_model::node::protection::ProtectionKind;
@@ -69,6 +71,14 @@ pub(in crate::work) fn fit(
         }
         let text = format!("No step writes to disks that another machine may use; {kept}.");
         changes.push(NodeChange::Warning(text.into()));
+    } else if has_skipped_disks(&node, &inventory) && !has_controller {
+        let is_automated = flow == Flow::Clean && !progress.is_explicit(&node);
+        for step in steps.split_off(done) {
+            steps.extend(match is_agent_defined(&node, flow, &step) {
+                true => without_skipped_disks(&node, step, &inventory, is_automated)?,
+                false => Some(step),
+            });
+        }
     }
     if let Some(bytes) = progress.info().remove(NEXT_IMAGE)
         && flow == Flow::Clean
@@ -142,6 +152,38 @@ fn without_kept_disks(
     Ok(Some(step))
 }
 
+/// Like [`without_kept_disks`], for the disks of `skip_block_devices`. They belong to the machine,
+/// so a deletion runs unless it would find an array on them.
+fn without_skipped_disks(
+    node: &NodeRecord,
+    mut step: Value,
+    inventory: &Value,
+    is_automated: bool,
+) -> Result<Option<Value>, String> {
+    let (name, kept) = (name(&step), skipped_arrays(node, inventory));
+    let deletes =
+        name == DELETE_RAID || name == APPLY_RAID && step["args"]["delete_existing"] != false;
+    let fitted = |config| {
+        without_kept_members(node, config, inventory)
+            .map_err(|cause| format!("{cause}; see skip_block_devices"))
+    };
+    match (name.as_str(), kept.first()) {
+        (DELETE_RAID | CREATE_RAID, Some(_)) if is_automated => return Ok(None),
+        (_, Some(array)) if deletes => {
+            return Err(format!(
+                "the deploy agent deletes all software RAID, and {} may be on the disks that skip_block_devices names. Name that array there with `volume_name`",
+                array["name"].as_str().unwrap_or_default()
+            ));
+        }
+        (CREATE_RAID, _) => step[RAID_TARGET] = fitted(node.target_raid_config.to_map().into())?,
+        (APPLY_RAID, _) if step["args"].is_object() => {
+            step["args"]["raid_config"] = fitted(step["args"]["raid_config"].take())?;
+        }
+        _ => {}
+    }
+    Ok(Some(step))
+}
+
 /// Returns the steps of a deployment, of which `done` have ended, after the agent has shown its
 /// `inventory`. The RAID step would delete every array, so a deployment to an existing root volume
 /// runs it only if the machine has none left.
@@ -157,6 +199,36 @@ fn without_raid_step(mut steps: Vec<Value>, done: usize, inventory: &Value) -> V
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn the_agents_raid_steps_leave_skipped_disks_alone() {
+        let node = NodeRecord {
+            properties: Json::parse(r#"{"skip_block_devices": [{"size": 900}]}"#).unwrap(),
+            ..NodeRecord::default()
+        };
+        let config = json!({"logical_disks": [{"controller": "software"}]});
+        let step = json!({"interface": "raid", "step": "apply_configuration", "args": {"raid_config": config}});
+        for (array_gib, members) in [
+            (99, Some(json!([{"serial": "A"}, {"serial": "B"}]))),
+            (899, None),
+        ] {
+            let sizes = [
+                ("A", 100),
+                ("B", 100),
+                ("C", 900),
+                ("D", 900),
+                ("md0", array_gib),
+            ];
+            let disks = sizes.map(|(name, gib): (_, u64)| {
+                json!({"name": format!("/dev/{name}"), "serial": name, "size": gib << 30})
+            });
+            let fitted =
+                without_skipped_disks(&node, step.clone(), &json!({"disks": disks}), false);
+            let fitted = fitted.ok().flatten().unwrap_or_default();
+            let found = fitted.pointer("/args/raid_config/logical_disks/0/physical_disks");
+            assert_eq!(found, members.as_ref());
+        }
+    }
 
     #[test]
     fn the_raid_step_of_a_reinstallation_runs_only_without_any_array() {

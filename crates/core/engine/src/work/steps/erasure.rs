@@ -1,18 +1,25 @@
 //! What a cleaning does around the agent's step `deploy.erase_devices` (ADR 74).
 
 use super::catalog::is_agent_defined;
-use crate::work::NodeView;
-use baton_model::command::NodeChange;
-use baton_model::disks::{self, AgentErasure, ERASE_STEP, ErasureRecord};
+use super::step::{Outcome, StepResult, StepRun};
+use crate::work::{Next, NodeView, agent};
+use baton_model::command::{NodeChange, by};
+use baton_model::disks::{self, AgentErasure, Disk, ERASE_STEP, ErasureRecord};
 use baton_model::json::Json;
 use baton_model::machine::{AgentSteps, Flow};
 use baton_model::node::protection::ProtectionKind;
+use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{IN_BAND, Progress, RAID_TARGET, name, name_of};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 const DELETE_RAID: &str = "raid.delete_configuration";
 const CREATE_RAID: &str = "raid.create_configuration";
+
+/// The key of the steps whose erasure has left data, so that it is repeated in a new boot.
+const REPEATED: &str = "baton_repeated";
+
+const LOST_RAID: &str = "The software RAID was not created again, because one of its members is gone or unknown. `baton deploy --raid` creates a new one.";
 
 /// How long after an owed erasure automated cleaning does not erase again. `baton release` begins
 /// that cleaning within seconds, unless the limit of concurrent cleanings makes it wait.
@@ -30,6 +37,10 @@ fn is_raid(step: &Value) -> bool {
     [DELETE_RAID, CREATE_RAID].contains(&name(step).as_str())
 }
 
+fn deletes_in_agent(node: &NodeRecord, step: &Value) -> bool {
+    name(step) == DELETE_RAID && is_agent_defined(node, Flow::Clean, step)
+}
+
 /// Removes the erasure from steps of automated cleaning, if the machine has just been erased.
 pub(in crate::work) fn drop_repeat(view: NodeView<'_>, steps: &mut Vec<Value>) {
     let disks = view.node.disks.as_ref();
@@ -43,9 +54,29 @@ pub(in crate::work) fn drop_repeat(view: NodeView<'_>, steps: &mut Vec<Value>) {
     }
 }
 
+/// Whether the agent's deletion of RAID touches only what the erasure may destroy.
+fn may_delete(node: &NodeRecord, found: &AgentSteps) -> bool {
+    let remote = found.remote_disks.as_deref();
+    let mut remote = remote.unwrap_or_else(|| node.remote_disks()).iter();
+    // The agent would also wipe the arrays on skipped and kept disks. A site's own step could
+    // delete the volumes of a controller, which nobody would erase then, unless it has made
+    // software RAID. A site's hardware manager also has the steps that it inherits.
+    !node.skips_disks()
+        && remote.all(|one| one.kept.is_none())
+        && (!found.has_own_raid_steps || disks::is_software_raid(&node.raid_config))
+}
+
+/// Whether the machine may have a mirror that its deployments rely on.
+fn needs_arrays(node: &NodeRecord, inventory: &Value) -> bool {
+    !inventory["disks"].is_array()
+        || disks::has_root_array(node, inventory)
+        || disks::has_software_raid(&node.raid_config) && disks::arrays(inventory).count() > 0
+}
+
 /// Returns the steps of a cleaning after the agent has listed its own, which it can do more
-/// than once. The agent skips each disk that has a member of a software RAID, so an owed erasure
-/// takes that RAID apart first, and creates the recorded one again.
+/// than once. The agent skips each disk that has a member of a software RAID, so an erasure takes
+/// that RAID apart first, and creates the recorded one again. Only an owed erasure gives up a root
+/// mirror that cannot return.
 pub(in crate::work) fn with_raid_steps(
     view: NodeView<'_>,
     mut steps: Vec<Value>,
@@ -58,59 +89,60 @@ pub(in crate::work) fn with_raid_steps(
     if !progress.is_explicit(node) {
         drop_repeat(view, &mut rest);
     }
-    let added = |wanted: &str, priority: &Value| {
+    let Some(erase) = rest.iter().position(|step| name(step) == ERASE_STEP) else {
+        let (begun, later) = progress.split();
+        let mut former = begun.iter().chain(later).skip(at);
+        steps.extend(former.find(|step| is_added(step)).cloned());
+        steps.extend(rest);
+        return steps;
+    };
+    let priority = rest[erase].get("priority").cloned();
+    let added = |wanted: &str| {
         let offer = found.steps.iter().find(|offer| name_of(offer) == wanted)?;
         let mut step = Value::Object(offer.to_map());
-        (step[IN_BAND], step["priority"]) = (true.into(), priority.clone());
+        (step[IN_BAND], step["priority"]) = (true.into(), priority.clone().unwrap_or(json!(0)));
         Some(step)
     };
-    // The agent would also wipe the arrays on skipped disks. A site's own step could delete the
-    // volumes of a controller, which nobody would erase then, unless it has made software RAID. A
-    // site's hardware manager also has the steps that it inherits.
-    let may_delete = is_owed(view)
-        && !node.skips_disks()
-        && (!found.has_own_raid_steps || disks::is_software_raid(&node.raid_config));
-    match rest.iter().position(|step| name(step) == ERASE_STEP) {
-        Some(erase) if may_delete => {
-            let priority = rest[erase]
-                .get("priority")
-                .cloned()
-                .unwrap_or_else(|| 0.into());
-            // The cleaning's own last RAID step decides which volumes there are in the end.
-            let own = |steps: &[Value]| {
-                let last = steps.iter().rfind(|step| is_raid(step) && !is_added(step));
-                last.map(name)
-            };
-            let config = match (
-                own(&rest[..erase]).or_else(|| own(&steps)),
-                own(&rest[erase..]),
-            ) {
-                (None, None) => &node.raid_config,
-                (Some(last), None) if last == CREATE_RAID => &node.target_raid_config,
-                _ => &Json::EMPTY,
-            };
-            let target = disks::software_raid(node, config, &found.inventory.to_map().into());
-            if let Some((target, mut create)) = target.zip(added(CREATE_RAID, &priority)) {
-                create[RAID_TARGET] = target;
-                rest.insert(erase + 1, create);
-            }
-            let is_deleted = erase == 0 && steps.last().is_some_and(is_added);
-            if let Some(delete) = added(DELETE_RAID, &priority).filter(|_| !is_deleted) {
-                rest.insert(erase, delete);
-            }
+    // The cleaning's own last RAID step decides which volumes there are in the end.
+    let own = |steps: &[Value]| {
+        let last = steps.iter().rfind(|step| is_raid(step) && !is_added(step));
+        last.map(name)
+    };
+    let inventory = Value::Object(found.inventory.to_map());
+    let (before, after) = (own(&rest[..erase]), own(&rest[erase..]));
+    let is_settled = after.is_some() || before.as_deref() == Some(DELETE_RAID);
+    let volumes = match before {
+        _ if is_settled => None,
+        Some(_) => {
+            let made = disks::with_members(&node.target_raid_config, &inventory);
+            let made = made.to_map().remove("logical_disks");
+            made.filter(|_| disks::is_software_raid(&node.target_raid_config))
         }
-        Some(_) => {}
-        None => {
-            let (begun, later) = progress.split();
-            let mut former = begun.iter().chain(later).skip(at);
-            steps.extend(former.find(|step| is_added(step)).cloned());
+        None => disks::software_raid(node, &inventory).map(Value::from),
+    };
+    let create = volumes.zip(added(CREATE_RAID)).map(|(volumes, mut step)| {
+        step[RAID_TARGET] = json!({"logical_disks": volumes});
+        step
+    });
+    let is_forced = is_owed(view) || steps.iter().any(is_added);
+    let is_harmless = found.may_add_raid_steps
+        && !steps
+            .iter()
+            .chain(&rest[..erase])
+            .any(|step| deletes_in_agent(node, step))
+        && (create.is_some() && inventory["disks"].is_array() || !needs_arrays(node, &inventory));
+    if may_delete(node, found) && (is_forced || is_harmless) {
+        rest.splice(erase + 1..erase + 1, create);
+        let is_done = |step: &Value| is_added(step) && step[REPEATED] != true;
+        if erase > 0 || !steps.last().is_some_and(is_done) {
+            rest.splice(erase..erase, added(DELETE_RAID));
         }
     }
     steps.extend(rest);
     steps
 }
 
-/// Whether the running step is the last one of an erasure. If the RAID cannot be created again, the
+/// Whether the running step is the last one of an erasure. If the creation of the RAID fails, the
 /// erasure stays owed, so that the next attempt creates it.
 pub(in crate::work) fn ends_with_running_step(node: &NodeRecord) -> bool {
     let progress = Progress::of(node, Flow::Clean);
@@ -122,78 +154,148 @@ pub(in crate::work) fn ends_with_running_step(node: &NodeRecord) -> bool {
         })
 }
 
-/// Returns the change that stores the disks of an agent's inventory, at an inspection or a
-/// deployment. While an erasure is owed, only an operator lowers their number.
-pub(in crate::work) fn remember(view: NodeView<'_>, inventory: &Json) -> Option<NodeChange> {
-    let inventory = Value::Object(inventory.to_map());
-    let found = disks::counted(view.node, &inventory);
-    let known = view
-        .node
-        .disks
-        .as_ref()
-        .map(|disks| &*disks.known)
-        .unwrap_or_default();
-    let is_due = inventory["disks"].is_array() && *found != *known && !is_owed(view);
-    is_due.then_some(NodeChange::KnownDisks(found))
+/// Returns the changes that store the `found` disks of an `inventory`. A replacement is known by
+/// being new, so `raid_config` has to name it from now on.
+fn know(node: &NodeRecord, found: Box<[Disk]>, inventory: &Value) -> Vec<NodeChange> {
+    let volumes = disks::software_raid(node, inventory);
+    let config = volumes.map(|all| disks::with_software_raid(&node.raid_config, &all));
+    let config = config.filter(|config| *config != node.raid_config);
+    let config = config.map(NodeChange::RaidConfig).into_iter();
+    config.chain([NodeChange::KnownDisks(found)]).collect()
 }
 
-/// Returns the change that stores the disks before a site's own step takes the software RAID apart.
-/// If that step also deletes a controller's volume, the erasure then misses a disk.
-pub(in crate::work) fn count_before_deletion(
+/// Returns the changes that store the disks of an agent's inventory, at an inspection or a
+/// deployment. While an erasure is owed, only an operator lowers their number.
+pub(in crate::work) fn remember(view: NodeView<'_>, inventory: &Json) -> Vec<NodeChange> {
+    let inventory = Value::Object(inventory.to_map());
+    let found = disks::counted(view.node, &inventory);
+    match inventory["disks"].is_array() && *found != *view.node.known_disks() && !is_owed(view) {
+        true => know(view.node, found, &inventory),
+        false => Vec::new(),
+    }
+}
+
+/// Returns the changes before the first of a cleaning's `steps`.
+pub(in crate::work) fn count(
     view: NodeView<'_>,
     steps: &[Value],
     found: &AgentSteps,
-) -> Option<NodeChange> {
-    let disks = disks::counted(view.node, &found.inventory.to_map().into());
-    let known = view.node.disks.as_ref().map_or(0, |one| one.known.len());
-    let is_due = found.has_own_raid_steps && steps.iter().any(is_added) && disks.len() > known;
-    is_due.then_some(NodeChange::KnownDisks(disks))
+) -> Vec<NodeChange> {
+    let (node, inventory) = (view.node, Value::Object(found.inventory.to_map()));
+    let (known, today) = (node.known_disks(), disks::counted(node, &inventory));
+    // If a site's own deletion also takes a controller's volume, the erasure then misses a disk.
+    if found.has_own_raid_steps && steps.iter().any(is_added) && today.len() > known.len() {
+        return know(node, today, &inventory);
+    }
+    // The record of an erasure has its own warning.
+    if !inventory["disks"].is_array() || steps.iter().any(|step| name(step) == ERASE_STEP) {
+        return Vec::new();
+    }
+    let missed = disks::missing(node, known, &inventory);
+    let text = missed.map(|one| format!("The cleaning may leave data: {}.", one.text));
+    Vec::from_iter(text.map(|text| NodeChange::Warning(text.into())))
 }
 
-/// Returns a warning if the ramdisk of a cleaning lacks disks, unless the record of an erasure is
-/// going to have it.
-pub(in crate::work) fn warning(
-    view: NodeView<'_>,
-    steps: &[Value],
-    inventory: &Json,
-) -> Option<NodeChange> {
-    let (known, inventory) = (
-        &view.node.disks.as_ref()?.known,
-        Value::Object(inventory.to_map()),
+/// Ends an added deletion that has failed with `error`. The agent cannot delete a RAID of the
+/// firmware, but erases its members like other disks. The erasure gets a new boot, because the
+/// kernel's view of a half deleted array is stale.
+pub(super) fn after_failed_deletion(error: &str) -> Outcome {
+    let text = format!(
+        "The deploy agent could not take the RAID apart, and erases the disks in a new boot: {error}"
     );
-    if !inventory["disks"].is_array() || steps.iter().any(|step| name(step) == ERASE_STEP) {
-        return None;
+    Outcome::Done {
+        changes: vec![NodeChange::Warning(text.into())],
+        has_stopped_agent: true,
     }
-    let text = disks::missing(view.node, known, &inventory)?.text;
-    Some(NodeChange::Warning(
-        format!("The cleaning may leave data: {text}.").into(),
+}
+
+/// Returns the change after an added `step` has created a software RAID again.
+pub(super) fn after_creation(node: &NodeRecord, step: &Value) -> Option<NodeChange> {
+    let volumes = step[RAID_TARGET]["logical_disks"].as_array()?;
+    let config = disks::with_software_raid(&node.raid_config, volumes);
+    Some(NodeChange::RaidConfig(config))
+}
+
+/// Runs the erasure again in a new boot. The first one has overwritten what has held an array
+/// together, such as LVM or the metadata of the firmware.
+fn repeat(view: NodeView<'_>, progress: Progress) -> Next {
+    let (begun, later) = progress.split();
+    let mut steps = [begun, later].concat();
+    let last = begun.len().saturating_sub(1);
+    for (at, step) in steps.iter_mut().enumerate().take(begun.len()) {
+        if at == last || is_added(step) {
+            step[REPEATED] = true.into();
+        }
+    }
+    let resume = view.node.provision_state.is_waiting();
+    let mut changes = Vec::from_iter(resume.then(|| by(Verb::Resume)));
+    changes.extend(progress.list(steps));
+    changes.extend(agent::revoke(view));
+    Next::Save(changes)
+}
+
+/// Returns why an owed erasure has failed, if it has.
+fn failure(node: &NodeRecord, found: &AgentErasure, record: &ErasureRecord) -> Option<String> {
+    // With `skip_block_devices`, the preview has said that RAID members may keep data.
+    if let Some(array) = record.array().filter(|_| !node.skips_disks()) {
+        let advice = match node.kept_disks().next() {
+            Some(_) => "The agent would write to the remote disks that are kept, so unmap those",
+            None => {
+                "Stop the array and zero the superblocks of its members, or use a ramdisk without RAID steps of your own"
+            }
+        };
+        return Some(format!(
+            "the software RAID {} was not taken apart, so the disks of its members may keep data. {advice}, and release the machine again",
+            array.name
+        ));
+    }
+    let left = found.left_out(node)?;
+    Some(format!(
+        "the deploy agent has left out {left}, so data may be left. Release the machine again, or name that disk in skip_block_devices"
     ))
 }
 
-/// Returns the changes at the end of the step, or why an owed erasure has failed.
-pub(super) fn finish(view: NodeView<'_>, found: &AgentErasure) -> Result<Vec<NodeChange>, String> {
-    let (node, progress) = (view.node, Progress::of(view.node, Flow::Clean));
-    let begun = progress.split().0;
+/// Ends the step with its record, or repeats it. An owed erasure fails if data may be left.
+pub(super) fn finish(run: StepRun<'_>, found: &AgentErasure) -> StepResult {
+    let (view, node) = (run.view, run.view.node);
+    let progress = Progress::of(node, Flow::Clean);
+    let (begun, later) = progress.split();
     let has_deleted_raid = begun
         .iter()
         .rfind(|step| is_raid(step))
-        .is_some_and(|step| name(step) == DELETE_RAID && is_agent_defined(node, Flow::Clean, step));
+        .is_some_and(|step| deletes_in_agent(node, step));
     let (record, missed) = ErasureRecord::of(node, found, has_deleted_raid);
+    let (has_tried, left) = (begun.iter().any(is_added), failure(node, found, &record));
+    let is_repeated = begun.iter().any(|step| step[REPEATED] == true);
+    let may_help = has_tried || is_owed(view) && node.kept_disks().next().is_none();
+    if left.is_some() && may_help && !is_repeated {
+        return Ok(Outcome::Pending(repeat(view, progress)));
+    }
     if let Some(missed) = missed.filter(|one| one.is_certain && is_owed(view)) {
         return Err(format!(
             "{}, so data may be left. Repair the disk or the ramdisk's driver, and release the machine again. If the disk was removed, run `baton lift erasure`",
             missed.text
         ));
     }
-    // With `skip_block_devices`, the preview has said that RAID members may keep data.
-    let needs_all = is_owed(view) && !node.skips_disks();
-    if let Some(array) = record.array().filter(|_| needs_all) {
-        return Err(format!(
-            "the software RAID {} was not taken apart, so the disks of its members may keep data. Stop the array and zero the superblocks of its members, or use a ramdisk without RAID steps of your own, and release the machine again",
-            array.name
-        ));
+    if let Some(reason) = left.filter(|_| is_owed(view)) {
+        return Err(reason);
+    }
+    let has_array = record.array().is_some();
+    if has_array && later.first().is_some_and(is_added) {
+        // The array has stayed, so it cannot be created. The step then ends with the same report.
+        let steps = [begun, &later[1..]].concat();
+        return Ok(Outcome::Pending(Next::Save(progress.list(steps))));
     }
     let mut changes = vec![NodeChange::Erased(Box::new(record))];
-    changes.extend(found.known(node).map(NodeChange::KnownDisks));
-    Ok(changes)
+    if let Some(known) = found.known(node) {
+        changes.extend(know(node, known, &found.inventory.to_map().into()));
+    }
+    let is_lost = has_tried && !has_array && !later.iter().any(is_raid);
+    if is_lost && disks::has_software_raid(&node.raid_config) {
+        changes.extend([
+            NodeChange::RaidConfig(disks::with_software_raid(&node.raid_config, &[])),
+            NodeChange::Warning(LOST_RAID.into()),
+        ]);
+    }
+    run.done(changes)
 }

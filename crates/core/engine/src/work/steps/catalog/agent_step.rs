@@ -53,9 +53,14 @@ impl Step for AgentStep {
 
     fn finish(&self, run: StepRun<'_>, last: Option<CallResponse>) -> StepResult {
         let changes = match last {
-            // After an erasure, the machine has the same volumes as before.
-            Some(CallResponse::Raid(_)) if run.step[IN_BAND] == true => Vec::new(),
-            Some(CallResponse::Erased(found)) => erasure::finish(run.view, &found)?,
+            // An erasure changes neither the root device hints nor the other properties.
+            Some(CallResponse::Raid(_)) if run.step[IN_BAND] == true => {
+                Vec::from_iter(erasure::after_creation(run.view.node, &run.step))
+            }
+            Some(CallResponse::StepFailed(error)) => {
+                return Ok(erasure::after_failed_deletion(&error));
+            }
+            Some(CallResponse::Erased(found)) => return erasure::finish(run, &found),
             Some(CallResponse::Installed(disk)) => vec![NodeChange::SystemDisk(disk)],
             Some(CallResponse::Raid(found)) => raid_config::changed(run.view.node, found),
             Some(CallResponse::Container) => return Ok(install_container_instead(run)),

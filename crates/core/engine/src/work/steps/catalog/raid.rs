@@ -4,6 +4,7 @@ mod disk;
 pub(crate) mod layout;
 pub(super) mod preview;
 mod search;
+mod skipped;
 mod volumes;
 
 use super::{require_power_off, require_redfish};
@@ -52,8 +53,9 @@ impl Step for ConfigureRaid {
                 let mut changes = vec![run.power_change(PowerState::On)];
                 changes.extend(volumes::record(node, found, None));
                 run.progress.volumes = volumes::paths(found);
+                let usable = skipped::without_skipped(node, found);
                 let jobs =
-                    layout::parse_args(node, &run.step).and_then(|layout| layout.jobs(found));
+                    layout::parse_args(node, &run.step).and_then(|layout| layout.jobs(&usable));
                 Ok(jobs.map_or_else(Next::Fail, |jobs| run.plan_jobs(jobs, changes)))
             }
             (CallResponse::Storage(found), Some(job)) => {

@@ -2,6 +2,7 @@
 //! the controllers.
 
 use super::disk::LEVELS;
+use super::skipped::without_skipped;
 use super::{layout, volumes};
 use crate::work::steps::job::check_disks_are_listed;
 use crate::work::steps::preview::{Machine, NoPreview, PreviewResult};
@@ -15,7 +16,8 @@ use serde_json::Value;
 /// Previews a step that deletes or creates volumes.
 pub(super) fn configure(step: &Value, machine: &mut Machine<'_>) -> PreviewResult {
     let layout = layout::parse_args(&machine.node, step).map_err(NoPreview::Fails)?;
-    let preview = of_jobs(machine, |found| layout.jobs(found))?;
+    let node = machine.node.clone();
+    let preview = of_jobs(machine, |found| layout.jobs(&without_skipped(&node, found)))?;
     // The real step stores the volumes in `raid_config`, which decides whether a later
     // `delete_configuration` deletes hardware RAID.
     let controllers = machine.controllers.as_deref().unwrap_or_default();

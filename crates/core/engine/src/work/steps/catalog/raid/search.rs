@@ -38,7 +38,7 @@ struct Contents {
 }
 
 /// Whether `volume` is on the disk, or could be because it lists none of the controller's disks.
-fn may_be_on(volume: &Volume, drive: &Drive, controller: &Controller) -> bool {
+pub(super) fn may_be_on(volume: &Volume, drive: &Drive, controller: &Controller) -> bool {
     let is_listed = |drive: &Drive| volume.drives.contains(&drive.path);
     is_listed(drive) || !controller.drives.iter().any(is_listed)
 }

@@ -245,3 +245,42 @@ fn the_only_large_disks_are_kept_for_the_last_of_many_volumes() {
     let result = replace(&disks, &[hardware(0, &sizes, 0)]);
     assert!(result.contains("/c0/d0/c0/d1=3000"), "{result}");
 }
+
+#[test]
+fn only_a_volume_that_matches_no_entry_of_skip_block_devices_is_deleted() {
+    const DATA: &str = "0x6d0946606b2d0e002a1b3c4d5e6f7081";
+    const KEPT: &str = "-/c0/v1 /c0/d2/c0/d3=all";
+    let mut found = hardware(0, &[900; 4], 2);
+    for (volume, (wwn, gib)) in found
+        .volumes
+        .iter_mut()
+        .zip([(&DATA[2..], 899), ("5000", 99)])
+    {
+        (volume.wwn, volume.bytes) = (Some(wwn.to_uppercase().into()), gib * GIB);
+    }
+    let config = json!({"logical_disks": [mirror("MAX", json!({}))]});
+    let apply = json!({"step": "apply_configuration", "args": {"raid_config": config, "create_nonroot_volumes": true, "delete_existing": true}});
+    let delete = json!({"step": "delete_configuration"});
+    for (step, entry, expected) in [
+        (&apply, json!({"wwn": DATA}), KEPT),
+        (&apply, json!({"wwn": DATA[..18]}), KEPT),
+        (&apply, json!({"size": ">= 500"}), KEPT),
+        (
+            &apply,
+            json!({"wwn": "0x7"}),
+            "-/c0/v1 -/c0/v0 /c0/d0/c0/d1=all",
+        ),
+        (&apply, json!({"serial": "X"}), "no disks fit"),
+        (&delete, json!({"wwn_with_extension": DATA}), "-/c0/v1"),
+        (&delete, json!({"volume_name": "md"}), "-/c0/v1 -/c0/v0"),
+    ] {
+        let properties = json!({"skip_block_devices": [entry]}).to_string();
+        let node = NodeRecord {
+            properties: baton_model::json::Json::parse(&properties).expect("JSON"),
+            ..NodeRecord::default()
+        };
+        let usable = super::super::skipped::without_skipped(&node, std::slice::from_ref(&found));
+        let jobs = short(parse_args(&node, step).and_then(|layout| layout.jobs(&usable)));
+        assert_eq!(jobs.split(" RAID level").next(), Some(expected), "{entry}");
+    }
+}
