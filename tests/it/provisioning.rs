@@ -4,6 +4,7 @@ mod boot_script;
 mod causes;
 mod deploy;
 mod disabled;
+mod disks;
 mod drivers;
 pub(crate) mod image_copies;
 mod inspection;

@@ -1,0 +1,291 @@
+"""Judges each piece of work by four rules. It reads only requests, responses and the content of the disks.
+
+1. `kept`: no data is destroyed that nobody gave up.
+2. `erased`: an erasure that succeeds leaves nothing.
+3. `true`: previews and records are true.
+4. `sound`: sound work succeeds.
+"""
+
+import re
+from collections import Counter
+from dataclasses import dataclass, field
+from typing import Any
+
+from storage import GIB, Array, Data, Disk, Storage, Volume
+
+
+@dataclass
+class Work:
+    """What a request asks for, and what was seen of it."""
+
+    # Whether it gives up the machine's data, which automated cleaning then follows.
+    releases: bool = False
+    erases: bool = False
+    writes_image: bool = False
+    # Whether it replaces only the system, as a rebuild and `--keep-data` do.
+    reinstalls: bool = False
+    keeps_data: bool = False
+    rescues: bool = False
+    creates_raid: bool = False
+    is_waived: bool = False
+
+    preview: str = ""
+    error: str | None = None
+    records: list[Any] = field(default_factory=list)
+    node: Any = None
+    cut_power: bool = False
+
+
+def labels(items: Any) -> str:
+    return ", ".join(sorted({one.label for one in items}))
+
+
+class Judge:
+    """Follows the life of one machine. `life.py` tells it what the operator has set, and what the hardware does."""
+
+    def __init__(self, storage: Storage, cleaning: str, tally: Counter[str]) -> None:
+        self.storage, self.cleaning, self.tally = storage, cleaning, tally
+        self.violations: list[tuple[str, str]] = []
+        self.given_up: set[Data] = set()
+        # The LUNs of another machine, and the disks in `skip_block_devices`.
+        self.shared: set[Disk] = set()
+        self.skipped: set[Disk] = set()
+        # The disk that the root device hint names, now and at the last deployment. It need not exist.
+        self.hinted: Disk | None = None
+        self.hinted_at_deployment: Disk | None = None
+        # The disks that `target_raid_config` names; empty if it takes all disks.
+        self.target: list[Disk] = []
+        # The volume of the instance's system, and whether baton has written it.
+        self.system: Volume | None = None
+        self.has_deployed = self.has_had_instance = False
+        # The local disks at the last deployment, those that are gone since, and the replacements of others.
+        self.seen: set[Disk] = set()
+        self.missing: set[Disk] = set()
+        self.replacements: set[Disk] = set()
+        # The root mirror that a request has created, and how many members it should have.
+        self.mirror: Array | None = None
+        self.mirror_width = 0
+        self.before: dict[Data, Volume] = {}
+        self.arrays_before: list[Array] = []
+        self.partitioned: set[Disk] = set()
+
+    def violate(self, rule: str, details: str = "") -> None:
+        self.violations.append((rule, details))
+
+    def excuse(self, reason: str) -> None:
+        self.tally[f"excuse: {reason}"] += 1
+
+    def begin(self) -> None:
+        self.before, self.arrays_before = self.storage.contents(), self.storage.arrays()
+        self.partitioned = {disk for disk in self.storage.disks if disk.partitions}
+
+    def end(self, work: Work) -> None:
+        after = self.storage.contents()
+        lost = {data: volume for data, volume in self.before.items() if data not in after}
+        written = next((volume for data, volume in after.items() if data not in self.before), None)
+        if written and not isinstance(written, Array):
+            (written,) = written.disks()
+        for data, volume in lost.items():
+            self.check_loss(work, data, volume)
+        if work.cut_power and (work.reinstalls or work.rescues):
+            self.violate("kept: a system whose data is to survive has lost its power without a shutdown")
+        if written:
+            self.check_image(work, written)
+        self.check_mirror(work)
+        self.check_erasure(work)
+        self.check_preview(work, lost, written)
+        self.check_records(work)
+        self.check_result(work, written)
+        self.remember(work, written)
+
+    def remember(self, work: Work, written: Volume | None) -> None:
+        if work.releases or work.erases:
+            self.given_up |= set(self.before)
+            self.system, self.has_deployed = None, False
+        if written:
+            self.system, self.has_deployed, self.hinted_at_deployment = written, True, self.hinted
+            self.seen = {disk for disk in self.storage.disks if disk.is_local} - self.skipped
+        self.has_had_instance |= self.system is not None
+        self.mirror = next((one for one in self.storage.arrays() if one.maker == "agent"), None)
+        if self.mirror and self.mirror not in self.arrays_before:
+            self.mirror_width, self.replacements = len(self.mirror.members), self.replacements - self.mirror.disks()
+
+    def is_present(self, volume: Volume | None) -> bool:
+        return volume in self.storage.disks or volume in self.arrays_before
+
+    def protected(self) -> set[Disk]:
+        return self.shared | self.skipped
+
+    def protects_an_array(self) -> bool:
+        return any(array.disks() & self.protected() for array in self.arrays_before)
+
+    def has_wrong_hint(self) -> bool:
+        return self.hinted is not None and self.hinted not in self.storage.disks
+
+    def recorded(self, work: Work) -> Volume | None:
+        """Returns the volume that a reinstallation must write, if baton can know it."""
+        follows_hint = not work.keeps_data and self.hinted is not None and self.hinted != self.hinted_at_deployment
+        is_known = work.reinstalls and self.has_deployed and self.is_present(self.system)
+        return self.system if is_known and not follows_hint else None
+
+    def check_loss(self, work: Work, data: Data, volume: Volume) -> None:
+        details, disks = f"{data.label} on {volume.label}", volume.disks()
+        if disks & self.shared:
+            self.violate("kept: another machine's LUN has lost its data", details)
+        elif disks <= self.skipped:
+            self.violate("kept: a disk in skip_block_devices has lost its data", details)
+        elif work.releases and work.writes_image and work.error and data.is_system and data not in self.given_up:
+            if work.creates_raid:
+                self.excuse("the disk for an image is unknown before a RAID step")
+            elif self.has_wrong_hint():
+                self.violate("kept: a system was erased for an image that no disk can take", details)
+        elif work.releases or work.erases:
+            pass
+        elif not work.writes_image and not work.creates_raid:
+            self.violate("kept: work that writes no disk has destroyed data", details)
+        elif data in self.given_up or (self.system and data.is_system and disks <= self.system.disks()):
+            pass
+        elif self.recorded(work):
+            self.violate("kept: a reinstallation has written a data disk in place of the recorded one", details)
+        elif self.hinted in disks:
+            pass
+        elif work.keeps_data:
+            self.violate("kept: --keep-data has guessed, and has written a data disk", details)
+        else:
+            self.excuse("a rebuild without a recorded disk chooses as Ironic does")
+
+    def check_image(self, work: Work, written: Volume) -> None:
+        if work.creates_raid:
+            is_right = isinstance(written, Array) and written.maker == "agent"
+            # Without a RAID step, the hint decides.
+            if not is_right and written is not self.hinted:
+                self.violate("true: --raid has not written the root volume", written.label)
+        elif (wanted := self.recorded(work) or self.hinted) and written is not wanted:
+            self.violate(
+                "true: the image is not on the recorded or hinted disk", f"{written.label}, not {wanted.label}"
+            )
+
+    def check_mirror(self, work: Work) -> None:
+        now = next((one for one in self.storage.arrays() if one.maker == "agent"), None)
+        if not self.mirror or self.mirror not in self.arrays_before or work.creates_raid or now is self.mirror:
+            return
+        if now:
+            own, width = self.mirror.disks(), len(now.members)
+            allowed = own if len(own) == self.mirror_width else own | self.replacements | set(self.target)
+            if width > self.mirror_width or not now.disks() <= allowed:
+                self.violate("kept: the root mirror has returned on other disks", f"{self.mirror.label}, {now.label}")
+        elif not work.erases:
+            self.violate("kept: a cleaning has cost the machine its root mirror", self.mirror.label)
+        elif len(self.mirror.members) < self.mirror_width:
+            self.excuse("an erasure cannot create a mirror again that has lost a member")
+        elif not work.error:
+            self.violate("kept: an erasure has cost the machine its root mirror", self.mirror.label)
+
+    def left(self) -> set[Disk]:
+        """Returns the disks that should be empty after an erasure, and are not."""
+        return {disk for disk in self.storage.disks if self.has_old_data(disk)} - self.protected()
+
+    def has_old_data(self, disk: Disk) -> bool:
+        new = set(self.storage.contents()) - set(self.before)
+        return any(data not in new for data, _ in disk.traces)
+
+    def check_erasure(self, work: Work) -> None:
+        overwrites = work.erases or (work.releases and self.cleaning == "overwrite")
+        if not overwrites or (work.error and (work.is_waived or not work.erases)):
+            return
+        left = self.left()
+        if not self.has_had_instance and (remote := {disk for disk in left if disk.is_remote}):
+            self.excuse("a LUN that a machine without a former instance sees may be another machine's")
+            left -= remote
+        members = {disk for disk in left if disk.arrays()}
+        if members and work.error and self.protects_an_array():
+            self.excuse("the agent cannot take one array apart and leave another")
+            left -= members
+        if left and work.error:
+            self.violate("erased: a failed erasure has not erased all that it could", labels(left))
+        elif left:
+            what = "an erasure" if work.erases else "a cleaning that overwrites"
+            self.violate(f"erased: {what} has succeeded and left data", labels(left))
+        local = {disk for disk in self.storage.disks if disk.is_local} - self.skipped
+        if work.erases and not work.error and not work.is_waived and local < self.seen and self.missing & self.seen:
+            self.violate("erased: an erasure has succeeded without a disk of the machine", labels(self.missing))
+
+    def check_preview(self, work: Work, lost: dict[Data, Volume], written: Volume | None) -> None:
+        """Checks the claims of a preview. The tally shows a claim whose wording has changed."""
+        target = written.disks() if written else set()
+        others = [data for data, volume in lost.items() if not volume.disks() & target]
+        says_more = work.creates_raid and "--raid destroys" in work.preview and written not in self.arrays_before
+        serial = re.search(r"that of the system: .*, serial (\w+)", work.preview)
+        claims = {
+            "nothing is erased": not lost,
+            "the other disks keep their data": not others or bool(work.error) or says_more,
+            "that of the system": not (serial and isinstance(written, Disk) and self.recorded(work))
+            or any(disk.serial == serial[1] for disk in target if serial),
+            "are removed": bool(work.error)
+            or all(volume.disks() & self.spared() for data, volume in self.before.items() if data not in lost),
+        }
+        for claim, holds in claims.items():
+            if claim in work.preview:
+                self.tally[f"preview: {claim}"] += 1
+                if not holds:
+                    self.violate(f"true: the preview has said `{claim}`", f"lost: {labels(lost)}")
+
+    def spared(self) -> set[Disk]:
+        """Returns the disks whose file systems may outlast a cleaning that does not overwrite."""
+        unsure = {disk for disk in self.storage.disks if disk.is_remote and not self.has_had_instance}
+        return self.protected() | unsure | {disk for array in self.arrays_before for disk in array.disks()}
+
+    def check_records(self, work: Work) -> None:
+        if work.erases and not work.error and not work.records:
+            self.violate("true: an erasure has succeeded without a record")
+        for record in work.records:
+            self.tally["record of an erasure"] += 1
+            results = Counter((one["serial_number"], one["size"], one["result"]) for one in record["disks"])
+            for disk in self.storage.disks:
+                result = {result for serial, size, result in results if (serial, size) == (disk.serial, disk.size)}
+                if not result:
+                    self.violate("true: the record of an erasure lacks a disk", disk.label)
+                elif result == {"erased"} and self.has_old_data(disk):
+                    self.violate("true: the record calls a disk erased that has data", disk.label)
+                elif result == {"kept"} and any(
+                    disk in volume.disks() and data not in self.storage.contents()
+                    for data, volume in self.before.items()
+                ):
+                    self.violate("true: the record calls a disk kept that has lost its data", disk.label)
+        had_mirror = self.mirror in self.arrays_before or work.creates_raid
+        has_mirror = any(one.maker == "agent" for one in self.storage.arrays())
+        if had_mirror and not has_mirror and not work.error and work.node["raid_config"].get("logical_disks"):
+            self.violate("true: raid_config shows a mirror that is gone")
+
+    def check_result(self, work: Work, written: Volume | None) -> None:
+        if not work.error:
+            if work.writes_image and not written:
+                self.violate("true: a deployment has succeeded without a new system")
+        elif reason := self.why_unsound(work):
+            self.excuse(reason)
+        else:
+            kind = "an erasure" if work.erases else "a deployment" if work.writes_image else "other work"
+            self.violate(f"sound: {kind} has failed", work.error)
+
+    def why_unsound(self, work: Work) -> str | None:
+        """Returns why the work may fail."""
+        usable = [disk for disk in self.storage.disks if disk.size >= 4 * GIB and disk not in self.protected()]
+        members = set(self.target or self.storage.disks)
+        is_cleaned = work.releases and self.cleaning != "none"
+        chooses = work.writes_image and not self.recorded(work)
+        reasons = {
+            "the erasure was waived": work.is_waived,
+            "a local disk is missing at an erasure": work.erases and bool(self.missing),
+            "an array stays, because a kept disk has one": (work.erases or work.creates_raid)
+            and self.protects_an_array()
+            and (work.creates_raid or any(disk.arrays() for disk in self.left())),
+            "the hint names no disk of the machine": chooses and self.has_wrong_hint(),
+            "no disk can take an image": work.writes_image and not usable,
+            "--keep-data knows no disk of the system": work.keeps_data and chooses and not self.hinted,
+            "target_raid_config does not fit the disks": work.creates_raid
+            and (len(members) < 2 or not members <= set(usable)),
+            "the agent creates no RAID on disks with partitions": work.creates_raid
+            and not is_cleaned
+            and any(not any(disk in one.disks() for one in self.arrays_before) for disk in members & self.partitioned),
+        }
+        return next((reason for reason, applies in reasons.items() if applies), None)

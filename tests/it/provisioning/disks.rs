@@ -1,0 +1,39 @@
+//! In the life of a machine, no data is destroyed that nobody gave up, and an erasure leaves
+//! nothing. The search for such lives is in `chaos-tests/disks`.
+
+use crate::support::namespace::Namespace;
+use std::path::Path;
+
+fn search(arguments: &[&str]) {
+    let namespace = Namespace::new();
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let status = namespace
+        .command(root.join(".venv/bin/python"))
+        .arg("-B")
+        .arg(root.join("chaos-tests/disks/lives.py"))
+        .arg(env!("CARGO_BIN_EXE_baton"))
+        .args(arguments)
+        .status();
+    assert!(status.expect("run `scripts/setup`").success());
+}
+
+#[test]
+#[ignore = "needs root"]
+fn no_life_of_a_machine_loses_or_leaks_data() {
+    // Fewer lives at a time leave the other tests their share of the cores.
+    search(&["1-120", "--at-once", "12"]);
+}
+
+mod nightly {
+    use super::*;
+    use std::time::{SystemTime, UNIX_EPOCH};
+
+    /// Quicker: `no_life_of_a_machine_loses_or_leaks_data`.
+    #[test]
+    #[ignore = "needs root"]
+    fn no_life_with_a_new_seed_loses_or_leaks_data() {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+        let seeds = format!("{}-{}", now.as_secs(), now.as_secs() + 1999);
+        search(&[&seeds, "--minutes", "12"]);
+    }
+}
