@@ -214,7 +214,8 @@ class Judge:
         """Checks the claims of a preview. The tally shows a claim whose wording has changed."""
         target = written.disks() if written else set()
         others = [data for data, volume in lost.items() if not volume.disks() & target]
-        says_more = work.creates_raid and "--raid destroys" in work.preview and written not in self.arrays_before
+        # Without a cleaning, `--raid` keeps a root mirror that exists, and so touches no other array.
+        says_more = work.creates_raid and "--raid destroys" in work.preview and self.mirror not in self.arrays_before
         serial = re.search(r"that of the system: .*, serial (\w+)", work.preview)
         claims = {
             "nothing is erased": not lost,
