@@ -116,8 +116,20 @@ class Judge:
     def protected(self) -> set[Disk]:
         return self.shared | self.skipped
 
-    def protects_an_array(self) -> bool:
-        return any(array.disks() & self.protected() for array in self.arrays_before)
+    def kept(self) -> set[Disk]:
+        """Returns the disks that baton may leave alone."""
+        return self.protected() | {disk for disk in self.storage.disks if disk.is_remote and not self.has_had_instance}
+
+    def own_arrays(self) -> list[Array]:
+        return [array for array in self.arrays_before if not array.disks() <= self.kept()]
+
+    def why_arrays_stay(self, work: Work) -> str | None:
+        """The agent deletes all software RAID or none, and skips the disks of those that stay."""
+        if self.kept() and (work.error or not work.erases):
+            return "all arrays stay, because the agent's RAID steps would write to a kept disk"
+        if not work.erases and self.mirror and len(self.mirror.members) < self.mirror_width:
+            return "all arrays stay in an ordinary cleaning, because the root mirror has lost a member"
+        return None
 
     def has_wrong_hint(self) -> bool:
         return self.hinted is not None and self.hinted not in self.storage.disks
@@ -160,6 +172,8 @@ class Judge:
             # Without a RAID step, the hint decides.
             if not is_right and written is not self.hinted:
                 self.violate("true: --raid has not written the root volume", written.label)
+        elif written is self.mirror and self.hinted and not self.recorded(work):
+            self.excuse("the agent prefers the root volume that it has created in this boot to a hint")
         elif (wanted := self.recorded(work) or self.hinted) and written is not wanted:
             self.violate(
                 "true: the image is not on the recorded or hinted disk", f"{written.label}, not {wanted.label}"
@@ -197,10 +211,10 @@ class Judge:
         if not self.has_had_instance and (remote := {disk for disk in left if disk.is_remote}):
             self.excuse("a LUN that a machine without a former instance sees may be another machine's")
             left -= remote
-        members = {disk for disk in left if disk.arrays()}
-        if members and work.error and self.protects_an_array():
-            self.excuse("the agent cannot take one array apart and leave another")
-            left -= members
+        beside = {disk for disk in left if disk.arrays() and not any(place.array for _, place in disk.traces)}
+        if beside and (reason := self.why_arrays_stay(work)):
+            self.excuse(reason)
+            left -= beside
         if left and work.error:
             self.violate("erased: a failed erasure has not erased all that it could", labels(left))
         elif left:
@@ -233,8 +247,7 @@ class Judge:
 
     def spared(self) -> set[Disk]:
         """Returns the disks whose file systems may outlast a cleaning that does not overwrite."""
-        unsure = {disk for disk in self.storage.disks if disk.is_remote and not self.has_had_instance}
-        return self.protected() | unsure | {disk for array in self.arrays_before for disk in array.disks()}
+        return self.kept() | {disk for array in self.arrays_before for disk in array.disks()}
 
     def check_records(self, work: Work) -> None:
         if work.erases and not work.error and not work.records:
@@ -277,9 +290,9 @@ class Judge:
         reasons = {
             "the erasure was waived": work.is_waived,
             "a local disk is missing at an erasure": work.erases and bool(self.missing),
-            "an array stays, because a kept disk has one": (work.erases or work.creates_raid)
-            and self.protects_an_array()
-            and (work.creates_raid or any(disk.arrays() for disk in self.left())),
+            "an erasure fails for an array that stays beside a kept disk": work.erases
+            and bool(self.kept() and self.own_arrays()),
+            "no array is deleted beside a kept disk": work.creates_raid and bool(self.kept() and self.arrays_before),
             "the hint names no disk of the machine": chooses and self.has_wrong_hint(),
             "no disk can take an image": work.writes_image and not usable,
             "--keep-data knows no disk of the system": work.keeps_data and chooses and not self.hinted,

@@ -84,7 +84,7 @@ def seed_range(text: str) -> range:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("baton", type=Path, help="the program")
+    parser.add_argument("baton", type=lambda text: Path(text).absolute(), help="the program")
     parser.add_argument("seeds", type=seed_range, nargs="+", help="such as 7 or 1-2000")
     parser.add_argument("--minutes", type=float, default=float("inf"), help="begin no further seeds after this time")
     parser.add_argument("--at-once", type=int, default=40, help="how many lives run at a time")
