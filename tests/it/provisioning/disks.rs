@@ -32,6 +32,7 @@ mod nightly {
     #[test]
     #[ignore = "needs root"]
     fn no_life_with_a_new_seed_loses_or_leaks_data() {
+        #[expect(clippy::disallowed_methods, reason = "each night has new seeds")]
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
         let seeds = format!("{}-{}", now.as_secs(), now.as_secs() + 1999);
         search(&[&seeds, "--minutes", "12"]);
