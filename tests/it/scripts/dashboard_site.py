@@ -180,11 +180,11 @@ with sync_playwright() as playwright:
         more.click()
         deploy.click()
 
-    preview({"matching": 20001})
+    preview({"matching": 20001, "active": 20001})
     expect(question).to_contain_text("up to 20,000 machines. This deployment needs the tab")
     page.get_by_role("button", name="Erase and deploy").click()
     expect(question).to_be_visible()
-    page.get_by_label("Overwrite 1 machine").check()
+    page.get_by_label("Overwrite 20,001 machines").check()
     page.get_by_label("Wait up to").uncheck()
     assert "wait_minutes" not in erase_and_deploy()
     expect(panel).to_contain_text("1 of 1 deployed")
