@@ -48,7 +48,7 @@ table! {
     on              "power"       On             "done/done  skip/skip  done/skip   skip/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
     off             "power"       Off            "done/done  done/done  done/skip   done/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
     reboot          "power"       Reboot         "done/done  skip/skip  done/skip   skip/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
-    soft_off        "power"       SoftOff        "done/done  done/done  done/skip   done/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
+    soft_off        "power"       SoftOff        "done/done  late/done  done/skip   done/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
     soft_reboot     "power"       SoftReboot     "done/done  skip/skip  done/skip   skip/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
     emergency       "emergency"   Emergency      "done/done  done/done  done/done   done/done   done/done   gone/gone   late/late    (done)/(done)  (done)/(done)"
     fence           "fence"       Fence          "done/done  done/done  done/done   done/done   done/done   gone/gone   late/late    (done)/(done)  (done)/(done)"

@@ -101,7 +101,7 @@ impl<'a> Url<'a> {
         self.has_scheme("http") || self.has_scheme("https")
     }
 
-    /// The port of an `http` or `https` URL, by default that of its scheme. `None` if it is invalid.
+    /// The port of an `http` or `https` URL, by default that of its scheme; `None` if invalid.
     #[must_use]
     pub fn web_port(&self) -> Option<u16> {
         match self.host_and_port().1 {

@@ -78,7 +78,7 @@ pub(crate) fn check(tree: &Tree) -> Vec<Finding> {
                 findings.push(Finding::line(path, number, text));
             }
             // The pattern is too slow for every line of the repository.
-            if (line.contains("level") || line.contains("LEVEL")) && bare.is_match(line) {
+            if line.to_ascii_lowercase().contains("level") && bare.is_match(line) {
                 let text =
                     "a bare feature level: name a `Feature` of crates/core/model/src/level.rs";
                 findings.push(Finding::line(path, number, text));

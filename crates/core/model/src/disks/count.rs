@@ -68,6 +68,14 @@ pub(super) fn own(inventory: &Value) -> impl Iterator<Item = &Value> {
     })
 }
 
+/// Returns the arrays of an agent's inventory, without their partitions such as `/dev/md0p1`.
+pub fn arrays(inventory: &Value) -> impl Iterator<Item = &Value> {
+    entries(inventory).filter(|entry| {
+        let name = entry["name"].as_str().unwrap_or_default();
+        is_array(name) && !name.contains('p')
+    })
+}
+
 /// Returns the disks of an agent's inventory that an erasure has to find.
 #[must_use]
 pub fn counted(node: &NodeRecord, inventory: &Value) -> Box<[Disk]> {

@@ -16,7 +16,7 @@ mod system;
 #[cfg(test)]
 mod tests;
 
-pub use count::{Attachment, Missing, counted, missing};
+pub use count::{Attachment, Missing, arrays, counted, missing};
 pub use effect::Effect;
 pub use plan::{
     CONFIG_DRIVE_BYTES, DiskPlan, NEXT_IMAGE, ROOT_VOLUME, SAME_DISK, Stop, Target, Work,
@@ -24,7 +24,7 @@ pub use plan::{
 pub use record::{AgentErasure, Disk, DiskRecord, ERASE_STEP, ErasureRecord, Fate, SystemDisk};
 pub use record::{Instances, KeepReason, RemoteDisk};
 pub use remote::{RemoteDisks, without_kept_members};
-pub use root_volume::{APPLY_RAID, NoRootVolume, arrays};
+pub use root_volume::{APPLY_RAID, NoRootVolume};
 pub use skipped::{has_skipped_disks, skipped_arrays};
 pub use software_raid::{has_root_array, has_software_raid, is_software_raid};
 pub use software_raid::{software_raid, with_members, with_software_raid};

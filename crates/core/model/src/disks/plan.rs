@@ -2,11 +2,11 @@
 //! has to stop (ADR 77). Each step of the agent passes it with the inventory of its boot, and a
 //! preview with that of the last inspection.
 
-use super::count::entries;
+use super::count::{arrays, entries};
 use super::node::{hints, is_skipped, skip_hints};
 use super::record::Disk;
 use super::remote::{is_kept, kept_hints};
-use super::root_volume::{NoRootVolume, arrays, find_new_root_volume, find_root_volume};
+use super::root_volume::{NoRootVolume, find_new_root_volume, find_root_volume};
 use super::skipped::array_hints;
 use super::software_raid::{is_software, may_name, volumes};
 use super::system::{NAME_A_DISK, NoSystemDisk, find_system_disk, rebuild_disk};

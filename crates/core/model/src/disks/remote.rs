@@ -1,9 +1,9 @@
 //! Finds the remote disks, such as LUNs, that can have the data of another machine (ADR 77).
 
-use super::count::{Attachment, entries, own};
+use super::count::{Attachment, arrays, entries, own};
 use super::node::{hints, is_skipped, skip_hints};
 use super::record::{KeepReason, RemoteDisk, SystemDisk};
-use super::root_volume::{OVERHEAD_BYTES_MAX, arrays};
+use super::root_volume::OVERHEAD_BYTES_MAX;
 use super::software_raid::{is_software, volumes};
 use crate::hardware::root_device::choice::{Hints, matches, names_one_disk};
 use crate::level::Feature;

@@ -1,8 +1,7 @@
 //! Finds the root volume of an existing software RAID. The agent knows that volume only in the boot
 //! that has created it, and its inventory shows no more of an array than a name and a size.
 
-use super::count::{entries, own};
-use super::record::is_array;
+use super::count::{arrays, own};
 use super::software_raid::{is_software, may_name, volumes};
 use crate::node::record::NodeRecord;
 use serde_json::Value;
@@ -27,14 +26,6 @@ pub enum NoRootVolume {
     /// Several arrays have its size.
     #[error("several of its arrays have the size of the root volume")]
     Several,
-}
-
-/// Returns the arrays of an agent's inventory, without their partitions such as `/dev/md0p1`.
-pub fn arrays(inventory: &Value) -> impl Iterator<Item = &Value> {
-    entries(inventory).filter(|entry| {
-        let name = entry["name"].as_str().unwrap_or_default();
-        is_array(name) && !name.contains('p')
-    })
 }
 
 /// Returns the sizes that the root volume of `raid_config` can have on the disks of `inventory`.

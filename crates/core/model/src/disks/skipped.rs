@@ -1,9 +1,9 @@
 //! What `skip_block_devices` keeps besides the disks that the agent matches with it.
 
-use super::count::{Attachment, entries};
+use super::count::{Attachment, arrays, entries};
 use super::node::{is_skipped, skip_hints};
 use super::record::Disk;
-use super::root_volume::{OVERHEAD_BYTES_MAX, arrays};
+use super::root_volume::OVERHEAD_BYTES_MAX;
 use super::software_raid::has_software_raid;
 use crate::hardware::root_device::choice::{Hints, matches};
 use crate::machine::Volume;

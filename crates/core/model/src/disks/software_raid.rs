@@ -3,10 +3,9 @@
 //! The agent returns the request as its result, and a request without `physical_disks` means all
 //! disks of that boot. So baton adds the members before it stores `raid_config`.
 
-use super::count::{Attachment, entries, own};
+use super::count::{Attachment, arrays, entries, own};
 use super::node::{is_skipped, skip_hints};
 use super::record::Disk;
-use super::root_volume::arrays;
 use crate::hardware::root_device::choice::{Choice, choose, hints_in, matches, names_one_disk};
 use crate::json::Json;
 use crate::node::record::NodeRecord;
