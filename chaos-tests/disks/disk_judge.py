@@ -62,6 +62,8 @@ class Judge:
         self.seen: set[Disk] = set()
         self.missing: set[Disk] = set()
         self.replacements: set[Disk] = set()
+        # The disks that were attached since the last deployment.
+        self.new: set[Disk] = set()
         # The root mirror that a request has created, and how many members it should have.
         self.mirror: Array | None = None
         self.mirror_width = 0
@@ -104,7 +106,7 @@ class Judge:
             self.system, self.has_deployed = None, False
         if written:
             self.system, self.has_deployed, self.hinted_at_deployment = written, True, self.hinted
-            self.seen = {disk for disk in self.storage.disks if disk.is_local} - self.skipped
+            self.seen, self.new = {disk for disk in self.storage.disks if disk.is_local} - self.skipped, set()
         self.has_had_instance |= self.system is not None
         self.mirror = next((one for one in self.storage.arrays() if one.maker == "agent"), None)
         if self.mirror and self.mirror not in self.arrays_before:
@@ -123,12 +125,26 @@ class Judge:
     def own_arrays(self) -> list[Array]:
         return [array for array in self.arrays_before if not array.disks() <= self.kept()]
 
+    def skipped_arrays(self) -> list[Array]:
+        return [array for array in self.arrays_before if array.disks() & self.skipped]
+
+    def has_other_root_array(self) -> bool:
+        """Whether the system is on an array that baton has not made, or may be for all that baton knows."""
+        if self.has_deployed:
+            return self.system in self.arrays_before and self.system is not self.mirror
+        devices = [one for one in [*self.storage.disks, *self.arrays_before] if one.size >= 4 * GIB]
+        return not self.hinted and isinstance(min(devices, key=lambda one: one.size, default=None), Array)
+
     def why_arrays_stay(self, work: Work) -> str | None:
         """The agent deletes all software RAID or none, and skips the disks of those that stay."""
-        if self.kept() and (work.error or not work.erases):
-            return "all arrays stay, because the agent's RAID steps would write to a kept disk"
+        if self.kept() - self.skipped and (work.error or not work.erases):
+            return "all arrays stay, because the agent's RAID steps would write to a kept LUN"
+        if self.skipped_arrays():
+            return "all arrays stay, because one is on a disk in skip_block_devices"
         if not work.erases and self.mirror and len(self.mirror.members) < self.mirror_width:
             return "all arrays stay in an ordinary cleaning, because the root mirror has lost a member"
+        if not work.erases and self.has_other_root_array():
+            return "all arrays stay in an ordinary cleaning, because baton could not create the root mirror again"
         return None
 
     def has_wrong_hint(self) -> bool:
@@ -197,11 +213,12 @@ class Judge:
 
     def left(self) -> set[Disk]:
         """Returns the disks that should be empty after an erasure, and are not."""
-        return {disk for disk in self.storage.disks if self.has_old_data(disk)} - self.protected()
+        return {disk for disk in self.storage.disks if self.old_places(disk)} - self.protected()
 
-    def has_old_data(self, disk: Disk) -> bool:
+    def old_places(self, disk: Disk) -> list[Volume]:
+        """Returns the parts of a disk that have data from before this work."""
         new = set(self.storage.contents()) - set(self.before)
-        return any(data not in new for data, _ in disk.traces)
+        return [place for data, place in disk.traces if data not in new]
 
     def check_erasure(self, work: Work) -> None:
         overwrites = work.erases or (work.releases and self.cleaning == "overwrite")
@@ -211,7 +228,10 @@ class Judge:
         if not self.has_had_instance and (remote := {disk for disk in left if disk.is_remote}):
             self.excuse("a LUN that a machine without a former instance sees may be another machine's")
             left -= remote
-        beside = {disk for disk in left if disk.arrays() and not any(place.array for _, place in disk.traces)}
+        if on_skipped := left & {disk for array in self.skipped_arrays() for disk in array.disks()}:
+            self.excuse("an array is kept with its disk in skip_block_devices")
+            left -= on_skipped
+        beside = {disk for disk in left if disk.arrays() and not any(one.array for one in self.old_places(disk))}
         if beside and (reason := self.why_arrays_stay(work)):
             self.excuse(reason)
             left -= beside
@@ -220,8 +240,16 @@ class Judge:
         elif left:
             what = "an erasure" if work.erases else "a cleaning that overwrites"
             self.violate(f"erased: {what} has succeeded and left data", labels(left))
+        if work.erases and not work.error and not work.is_waived:
+            self.check_count(work)
+
+    def check_count(self, work: Work) -> None:
         local = {disk for disk in self.storage.disks if disk.is_local} - self.skipped
-        if work.erases and not work.error and not work.is_waived and local < self.seen and self.missing & self.seen:
+        if not (local < self.seen and self.missing & self.seen):
+            return
+        if local & self.new and all("the ramdisk has found" in record["event"] for record in work.records):
+            self.excuse("a new disk can be a volume of the missing ones, so the record has only a warning")
+        else:
             self.violate("erased: an erasure has succeeded without a disk of the machine", labels(self.missing))
 
     def check_preview(self, work: Work, lost: dict[Data, Volume], written: Volume | None) -> None:
@@ -259,7 +287,7 @@ class Judge:
                 result = {result for serial, size, result in results if (serial, size) == (disk.serial, disk.size)}
                 if not result:
                     self.violate("true: the record of an erasure lacks a disk", disk.label)
-                elif result == {"erased"} and self.has_old_data(disk):
+                elif result == {"erased"} and self.old_places(disk):
                     self.violate("true: the record calls a disk erased that has data", disk.label)
                 elif result == {"kept"} and any(
                     disk in volume.disks() and data not in self.storage.contents()

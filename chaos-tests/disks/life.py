@@ -17,6 +17,7 @@ from storage import GIB, Array, Data, Disk, Storage, Volume
 REQUESTS = 6
 SSH_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI" + "A" * 43
 BUSES = {"sata": "ata", "sas": "scsi", "nvme": "nvme", "usb": "usb-0", "fc": "fc-0x5001-lun", "iscsi": "iscsi-iqn-lun"}
+MISTYPED = Disk("a disk that does not exist", 0, serial="MISTYPED")
 Event = Callable[[], Awaitable[None]]
 
 
@@ -50,6 +51,7 @@ class Node:
 
     async def rest(self) -> None:
         fields = "provision_state,target_provision_state,target_power_state,reservation,last_error,raid_config"
+        fields += ",properties"
         pause = 0.05
         while True:
             self.record = node = await self.send("GET", f"nodes/{self.name}?fields={fields}")
@@ -161,6 +163,7 @@ class Life:
 
     def attach(self, disk: Disk) -> Disk:
         self.storage.disks.append(disk)
+        self.judge.new.add(disk)
         self.note(f"{disk.label} is attached: {disk.transport}, {disk.size // GIB} GiB")
         return disk
 
@@ -348,7 +351,7 @@ class Life:
             await self.hint(self.rng.choice(disks))
 
     async def mistype_hint(self) -> None:
-        await self.hint(Disk("a disk that does not exist", 0, serial="MISTYPED"))
+        await self.hint(MISTYPED)
 
     async def skip_disks(self) -> None:
         """The operator protects the disks of one file system with data."""
@@ -414,6 +417,9 @@ class Life:
             self.detail(f"record: {record['event'].partition(' Options:')[0]}")
         self.detail(f"{self.node.state}: {work.error or 'success'}; the disks have {labels(self.storage.contents())}")
         self.judge.end(work)
+        # As in Ironic, the deletion of a RAID removes the hint.
+        if work.creates_raid and "root_device" not in work.node["properties"]:
+            self.judge.hinted = None
 
     async def deploy(self) -> None:
         overwrites, raid = self.node.state not in ("manageable", "available"), self.wants_mirror and self.chance(0.8)

@@ -5,6 +5,7 @@ The agent runs no program and opens no device of this host.
 
 import importlib
 import importlib.metadata
+import io
 import logging
 import os
 import stat
@@ -91,6 +92,19 @@ class Ramdisk:
     def disks(self) -> list[Any]:
         self.code.enter(self.storage, self.manager, self.node)
         return [one.serialize() for one in self.manager.list_block_devices()]
+
+    def logs(self) -> str:
+        """Returns the archive that the agent makes of the output of its programs. The model has only `lsblk --pairs`."""
+
+        def output(command: list[str]) -> io.BytesIO:
+            return io.BytesIO(self.storage.lsblk_pairs().encode() if "--pairs" in command else b"")
+
+        hardware = self.code.enter(self.storage, self.manager, self.node)
+        vars(self.code.utils)["get_command_output"] = output
+        vars(hardware)["_collect_udev"] = lambda _: None
+        files: dict[str, io.BytesIO] = {}
+        self.manager.collect_system_logs(files, [])
+        return str(self.code.utils.gzip_and_b64encode(io_dict=files))
 
     def steps(self, flow: str) -> Any:
         self.code.enter(self.storage, self.manager, self.node)

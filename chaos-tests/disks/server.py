@@ -192,6 +192,8 @@ class Server:
             return {f"{found[1]}_result": await self.run_step(ramdisk, params), f"{found[1]}_step": params["step"]}
         if name == "get_hardware_info":
             return self.inventory()
+        if name == "collect_system_logs":
+            return {"system_logs": ramdisk.logs()}
         if name == "install_bootloader":
             ramdisk.install_bootloader()
         return {}

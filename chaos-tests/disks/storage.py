@@ -126,6 +126,7 @@ class Storage:
     def __init__(self, disks: list[Disk]) -> None:
         self.disks = disks
         self.names: dict[Volume, str] = {}
+        self.read_only: set[Disk] = set()
 
     def arrays(self) -> list[Array]:
         """Returns the arrays that a boot would assemble."""
@@ -172,6 +173,19 @@ class Storage:
             for number, one in enumerate(volume.partitions if isinstance(volume, Disk) else [], 1):
                 found[f"{name}{'p' * name[-1].isdigit()}{number}"] = one
         return found
+
+    def lsblk_pairs(self) -> str:
+        """Returns the output of `lsblk --all --output-all --pairs`: a line for each device and each of its parents."""
+        names = {volume: name.removeprefix("/dev/") for name, volume in self.devices().items()}
+        lines = []
+        for volume, name in names.items():
+            parents: list[Any] = [volume.disk] if isinstance(volume, Partition) else getattr(volume, "members", [None])
+            superblock = volume.array and ("isw" if volume.array.maker == "firmware" else "linux") + "_raid_member"
+            row = lsblk_row(name, volume) | {"fstype": superblock, "ro": int(volume in self.read_only)}
+            for parent in parents:
+                columns = (row | {"pkname": names.get(parent)}).items()
+                lines.append(" ".join(f'{key.upper()}="{"" if value is None else value}"' for key, value in columns))
+        return "\n".join(lines)
 
     def execute(self, program: str, *words: Any, **_: Any) -> tuple[str, str]:
         """Stands in for the agent's `utils.execute`."""

@@ -100,7 +100,7 @@ fn steps(flow: Flow) -> AgentSteps {
         steps: STEPS.map(describe).into(),
         version: Json::EMPTY,
         port: None,
-        may_add_raid_steps: true,
+        level: baton_model::level::LEVEL,
         remote_disks: None,
         inventory: Json::EMPTY,
         has_own_raid_steps: false,

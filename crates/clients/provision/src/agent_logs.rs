@@ -5,6 +5,7 @@ use crate::file_calls;
 use baton_model::ids::NodeId;
 use baton_model::port::admin::LogLines;
 use flate2::read::GzDecoder;
+use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -52,19 +53,29 @@ fn read(directory: &Path, node: NodeId) -> io::Result<LogLines> {
     // A name ends with the time.
     let name = own.max_by_key(|name| name.rsplit('_').next().map(str::to_owned));
     let name = name.ok_or(io::ErrorKind::NotFound)?;
-    let unpacked = GzDecoder::new(std::fs::File::open(directory.join(&name))?);
-    let mut logs = LogLines::new();
+    let files = unpack(std::fs::File::open(directory.join(&name))?, &WANTED)?;
+    let end = |(file, text): (&str, String)| {
+        let mut lines = Vec::from_iter(text.lines().rev().take(LINES_MAX).map(str::to_owned));
+        lines.reverse();
+        (format!("{name}/{file}"), lines)
+    };
+    Ok(files.into_iter().map(end).collect())
+}
+
+/// Returns the text of the `wanted` files of an agent's `archive`, by their names.
+pub(crate) fn unpack(
+    archive: impl Read,
+    wanted: &[&'static str],
+) -> io::Result<BTreeMap<&'static str, String>> {
+    let (unpacked, mut files) = (GzDecoder::new(archive), BTreeMap::new());
     for entry in tar::Archive::new(unpacked.take(ARCHIVE_BYTES_MAX)).entries()? {
         let (entry, mut bytes) = (entry?, Vec::new());
         let path = entry.path()?.into_owned();
-        if let Some(file) = WANTED.into_iter().find(|file| path.ends_with(file)) {
+        if let Some(file) = wanted.iter().find(|file| path.ends_with(file)) {
             // A sparse file is larger than its archive.
             entry.take(ARCHIVE_BYTES_MAX).read_to_end(&mut bytes)?;
-            let text = String::from_utf8_lossy(&bytes);
-            let mut lines = Vec::from_iter(text.lines().rev().take(LINES_MAX).map(str::to_owned));
-            lines.reverse();
-            logs.insert(format!("{name}/{file}"), lines);
+            files.insert(*file, String::from_utf8_lossy(&bytes).into_owned());
         }
     }
-    Ok(logs)
+    Ok(files)
 }

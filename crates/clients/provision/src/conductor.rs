@@ -4,6 +4,7 @@
 //! The service keeps no state per machine, so a conductor that takes over a node can continue from
 //! the node's record.
 
+mod agent_disks;
 mod booted_machine;
 mod connect;
 mod dhcp_hosts;

@@ -10,7 +10,8 @@ pub(crate) static IMAGES: FileCalls = FileCalls(Semaphore::const_new(64));
 /// For the logs of deploy agents. One at a time, because each write also removes the oldest files.
 pub(crate) static AGENT_LOGS: FileCalls = FileCalls(Semaphore::const_new(1));
 
-/// For the stored inspections of other nodes. Each call reads many, so a few threads are enough.
+/// For the inspections of other nodes, and for archives of agents. Each call reads much, so a few
+/// threads are enough.
 pub(crate) static INSPECTIONS: FileCalls = FileCalls(Semaphore::const_new(4));
 
 pub(crate) struct FileCalls(Semaphore);

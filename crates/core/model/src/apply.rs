@@ -610,6 +610,7 @@ impl Entry<'_> {
                     record.note_system_hints();
                 }
             }
+            NodeChange::KnownVolumes(wwns) => record.edit_disks(|disks| disks.volumes = wwns),
             NodeChange::RemoteDisks(remote) => record.set_remote_disks(remote),
             NodeChange::Erased(erasure) => record.store_erasure(*erasure, self.at),
             NodeChange::RanAfterReboot(reboot) => {
@@ -797,6 +798,7 @@ impl Entry<'_> {
             }
             if self.state.has(Feature::DiskPlans) {
                 record.follow_instances(old);
+                record.follow_known_disks(old);
             }
             protections::update_hold(old, &mut record);
             protections::forget_identity(self.state, old, &mut record);

@@ -551,6 +551,9 @@ pub enum NodeChange {
     /// Set the machine's remote disks.
     #[serde(serialize_with = "Since::<9>::variant")]
     RemoteDisks(Box<[crate::disks::RemoteDisk]>),
+    /// Set the WWNs of the volumes of the machine's controller.
+    #[serde(serialize_with = "Since::<9>::variant")]
+    KnownVolumes(Box<[Box<str>]>),
 }
 
 impl NodeChange {

@@ -194,8 +194,8 @@ features! {
         /// A node keeps the size of its system's software RAID after an undeployment, and a
         /// deployment can keep the RAID and write its root volume.
         SystemArrays,
-        /// A node stores its remote disks, the hints with which its system was written, and whether
-        /// it has had an instance.
+        /// A node stores its remote disks, the WWNs of its volumes, the hints and the array with
+        /// which its system was written, and whether it has had an instance.
         DiskPlans,
         /// Each cleaning that overwrites takes software RAID apart. An older conductor could drop
         /// the step that creates it again.

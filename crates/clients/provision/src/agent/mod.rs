@@ -33,8 +33,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-/// Maximum size of a response, except for logs. The agent's list of commands repeats the arguments
-/// of each step, but in real deployments it is still only 10 KB.
+/// Maximum size of a response without logs. The inventory of 1,000 disks has under 1 MiB.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
 /// Maximum size of a response with logs. An archive of a ramdisk's whole systemd journal has 0.1 to
 /// 5 MiB.
@@ -168,7 +167,8 @@ impl AgentClient {
             path: format!("/v1/commands/?agent_token={token}"),
             body: Bytes::new(),
             repeatable: true,
-            bytes_max: RESPONSE_BYTES_MAX,
+            // The list repeats the result of each command.
+            bytes_max: LOGS_BYTES_MAX,
         };
         let response = self.call(&call).await?;
         let commands = response.get("commands").and_then(Value::as_array);

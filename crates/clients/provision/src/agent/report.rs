@@ -166,7 +166,7 @@ impl CommandReport {
             steps,
             version,
             port: None,
-            may_add_raid_steps: false,
+            level: 0,
             remote_disks: None,
             inventory: Json::EMPTY,
         })

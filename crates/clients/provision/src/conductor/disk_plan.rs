@@ -2,6 +2,7 @@
 //! which disk it has written (ADR 77).
 
 use super::Inner;
+use super::agent_disks::last_command;
 use crate::agent::{Agent, Command, CommandReport, NodeDocument};
 use crate::file_calls::INSPECTIONS;
 use baton_model::disks::{DiskPlan, RemoteDisk, RemoteDisks, SystemDisk, Target, Work};
@@ -74,14 +75,17 @@ impl Inner {
         let progress = Progress::of(node, flow);
         let mut done = progress.split().0.iter().rev().skip(1);
         let last = match done.any(|step| step["interface"] == "raid") {
-            true => commands.last(),
+            true => last_command(commands),
             false => (commands.iter()).rfind(|one| &*one.name == "get_hardware_info"),
         };
         let found = match last.and_then(CommandReport::inventory) {
             Some(found) => Some(found),
             None => (self.client.run(agent, &Command::GetHardwareInfo).await?).inventory(),
         };
-        Ok(found.map_or(Value::Null, |found| found.document.to_map().into()))
+        Ok(match found {
+            Some(found) => self.disks_of(&found, agent, commands).await.to_map().into(),
+            None => Value::Null,
+        })
     }
 
     /// Returns the disk of the step that has ended with `result`. The image is written, so no error

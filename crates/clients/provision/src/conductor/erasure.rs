@@ -1,10 +1,11 @@
-//! What the deploy agent is told and asked around an erasure.
+//! What the deploy agent gets and reports around an erasure.
 
 use super::Inner;
+use super::agent_disks::last_command;
 use crate::agent::{Agent, Command, CommandFailure, CommandReport, NodeDocument};
 use baton_model::disks::{self, AgentErasure, ERASE_STEP};
 use baton_model::json::Json;
-use baton_model::machine::{CallResponse, Inventory, ProvisionError};
+use baton_model::machine::{CallResponse, ProvisionError};
 use baton_model::nic::stored_inventory;
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::record::NodeRecord;
@@ -14,13 +15,6 @@ use serde_json::{Value, json};
 
 /// How much of an agent's error goes into the history: enough for the names of a dozen arrays.
 const ERROR_CHARS_MAX: usize = 400;
-
-/// Returns the parts of an inventory that the record of an erasure needs.
-pub(super) fn excerpt(found: &Inventory) -> Json {
-    let mut parts = found.document.to_map();
-    parts.retain(|key, _| ["disks", "system_vendor"].contains(&key.as_str()));
-    Json::from_map(&parts)
-}
 
 /// Gives the agent the volumes of a step that creates a software RAID again.
 pub(super) fn add_raid_target(document: &mut NodeDocument, step: &Json) {
@@ -38,7 +32,7 @@ pub(super) fn after_failure(
 ) -> Result<CallResponse, ProvisionError> {
     let (text, is_added) = (failure.to_string(), step.to_map().contains_key(IN_BAND));
     match name_of(step).as_str() {
-        "raid.delete_configuration" if is_added => Ok(CallResponse::StepFailed(
+        disks::DELETE_RAID if is_added => Ok(CallResponse::StepFailed(
             one_line(&text, ERROR_CHARS_MAX).into(),
         )),
         // The agent's error names neither a frozen nor a broken disk, so the advice is for all.
@@ -53,7 +47,7 @@ pub(super) fn after_failure(
 /// Returns the inventory that the agent has finished since its last step. With many disks, that
 /// can take longer than the timeout of the call.
 fn late_inventory(commands: &[CommandReport]) -> Option<&CommandReport> {
-    commands.last().filter(|last| last.inventory().is_some())
+    last_command(commands).filter(|last| last.inventory().is_some())
 }
 
 impl Inner {
@@ -97,6 +91,10 @@ impl Inner {
             }
             report => report.ok().and_then(|report| report.inventory()),
         };
+        let inventory = match found {
+            Some(found) => self.disks_of(&found, agent, commands).await,
+            None => Json::EMPTY,
+        };
         let inspected = stored_inventory(&self.records.state.copy(), node.id).unwrap_or_default();
         let names = result["clean_result"].as_object();
         let deploy = &self.records.options.deploy;
@@ -110,7 +108,7 @@ impl Inner {
         });
         Ok(Box::new(AgentErasure {
             handled: names.map(|names| names.keys().map(|name| name.as_str().into()).collect()),
-            inventory: found.as_ref().map_or(Json::EMPTY, excerpt),
+            inventory,
             inspected: disks::counted(node, &inspected),
             options: options.as_object().map_or(Json::EMPTY, Json::from_map),
         }))

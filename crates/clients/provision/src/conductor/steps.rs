@@ -15,7 +15,6 @@ use baton_model::disks::{CONFIG_DRIVE_BYTES, ERASE_STEP, Work};
 use baton_model::hardware::{DeployInterface, PowerDriver};
 use baton_model::json::Json;
 use baton_model::large::Unreadable;
-use baton_model::level::Feature;
 use baton_model::machine::{AgentSteps, BootMode, CallResponse, Flow, Inventory, ProvisionError};
 use baton_model::nic;
 use baton_model::node::boot::{manager, wanted_mode};
@@ -239,7 +238,10 @@ impl Inner {
         if let Some(found) = found.as_ref().filter(|_| needs_check) {
             self.check_machine(node, found).await?;
         }
-        let inventory = found.as_ref().map_or(Json::EMPTY, erasure::excerpt);
+        let inventory = match &found {
+            Some(found) => self.disks_of(found, &agent, &[]).await,
+            None => Json::EMPTY,
+        };
         let remote_disks = self.remote_disks(node, &inventory).await;
         let port = needs_port.then(|| {
             let inventory = found.map_or(Value::Null, |found| found.document.to_map().into());
@@ -254,7 +256,7 @@ impl Inner {
         let steps = report.steps(flow).map(|steps| AgentSteps {
             port,
             inventory,
-            may_add_raid_steps: self.records.state.read().has(Feature::RaidMembers),
+            level: self.records.state.read().level(),
             remote_disks,
             ..steps
         });

@@ -263,7 +263,7 @@ impl FlowWork {
                 list = erasure::with_raid_steps(view, list, found);
                 erasure::count(view, &list, found)
             }
-            Flow::Deploy => erasure::remember(view, &found.inventory),
+            Flow::Deploy => erasure::remember_deployed(view, found),
             Flow::Service => Vec::new(),
         };
         let of_plan = match disk_plan::fit(node, self.flow, &mut progress, &mut list, found) {

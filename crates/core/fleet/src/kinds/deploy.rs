@@ -473,7 +473,8 @@ impl Deploy {
         let stale = OF_IMAGE.into_iter().filter(|key| old.contains_key(*key));
         let removed = stale.map(|key| json!({"op": "remove", "path": path(key)}));
         let mut info = self.info.clone();
-        let has_root = raid::has_software_root(&raid::volumes(&node.target_raid_config));
+        let has_root =
+            raid::has_software_root(&baton_model::disks::volumes(&node.target_raid_config));
         if arrays == Arrays::Erased && has_root && self.wanted.raid {
             info.insert(ARRAYS_ERASED.to_owned(), true.into());
         }

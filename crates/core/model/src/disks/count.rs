@@ -1,7 +1,7 @@
 //! Compares the disks that a ramdisk finds with those that the machine is known to have.
 
 use super::node::{is_skipped, skip_hints};
-use super::record::{DISKS_MAX, Disk, is_array, list};
+use super::record::{DISKS_MAX, Disk, is_array, list, wwn};
 use crate::hardware::root_device::choice::{Hints, matches};
 use crate::node::record::NodeRecord;
 use serde_json::{Value, json};
@@ -55,6 +55,11 @@ pub(super) fn entries(inventory: &Value) -> impl Iterator<Item = &Value> {
     all.take(DISKS_MAX)
 }
 
+/// Returns the entries of an inventory that are no arrays.
+pub(super) fn disks(inventory: &Value) -> impl Iterator<Item = &Value> {
+    entries(inventory).filter(|entry| Attachment::of(entry) != Attachment::Array)
+}
+
 /// Returns the machine's own disks, each once although it may have several paths.
 pub(super) fn own(inventory: &Value) -> impl Iterator<Item = &Value> {
     let mut seen = BTreeSet::new();
@@ -82,6 +87,19 @@ pub fn counted(node: &NodeRecord, inventory: &Value) -> Box<[Disk]> {
     let hints = skip_hints(node);
     let is_erased = |entry: &&Value| is_skipped(&hints, entry) == Some(false);
     own(inventory).filter(is_erased).map(Disk::of).collect()
+}
+
+/// Returns the WWNs of the machine's disks that share a serial number, as the volumes of a
+/// controller do. A volume that is created again gets a new one.
+#[must_use]
+pub fn volume_wwns(inventory: &Value) -> Box<[Box<str>]> {
+    let disks = Vec::from_iter(own(inventory));
+    let has_twin = |disk: &&&Value| {
+        let mut same = disks.iter().filter(|one| one["serial"] == disk["serial"]);
+        same.nth(1).is_some()
+    };
+    let wwns = disks.iter().filter(has_twin).map(|disk| wwn(disk));
+    wwns.filter(|wwn| !wwn.is_empty()).collect()
 }
 
 /// Disks that a ramdisk has not found.
@@ -119,12 +137,14 @@ pub fn missing(node: &NodeRecord, known: &[Disk], inventory: &Value) -> Option<M
         });
     }
     // Any new disk can be a volume of the lost ones. Two volumes with one serial number can become
-    // one that looks like either.
+    // one that only its WWN tells from either.
+    let may_be_new = |entry: &&Value| !node.known_volumes().contains(&wwn(entry));
     let is_volume = |disk: &Disk| {
         let twins = known.iter().filter(|one| one.serial == disk.serial);
         !disk.serial.is_empty()
             && twins.count() > 1
-            && own(inventory).any(|entry| Disk::of(entry).serial == disk.serial)
+            && (own(inventory).filter(may_be_new))
+                .any(|entry| Disk::of(entry).serial == disk.serial)
     };
     // An entry that matches no disk can have been added for one that is gone.
     let may_name_lost = |hints: &Hints| {

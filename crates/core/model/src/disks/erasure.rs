@@ -1,6 +1,7 @@
 //! Makes the record of an erasure, which claims no more than the agent has shown.
 
 use super::count::{Missing, counted, entries, missing};
+use super::lsblk::members;
 use super::node::{is_skipped, skip_hints};
 use super::record::{AgentErasure, DISKS_MAX, Disk, ErasureRecord, Fate, is_array, text};
 use super::remote::is_kept;
@@ -39,6 +40,11 @@ impl ErasureRecord {
         });
         // The result lists a disk that was skipped as a RAID member like one that was erased.
         let has_array = all.iter().any(|entry| is_array(entry));
+        let may_be_member = |entry: &Value| {
+            let is_on = |array| members(&inventory, array).is_none_or(|all| all.contains(&entry));
+            let mut arrays = all.iter().filter(|one| is_array(one));
+            arrays.any(|array| is_on(array))
+        };
         let on_skipped = skipped_arrays(node, &inventory);
         let is_spared = |entry: &Value| match is_kept(node, entry) || on_skipped.contains(&entry) {
             true => Some(true),
@@ -48,10 +54,10 @@ impl ErasureRecord {
             // An array that has appeared late can have members that the agent has skipped.
             (Some(false), Some(false)) if is_array(entry) => Fate::Unknown,
             (Some(false), _) | (None, Some(true)) => Fate::Kept,
-            (Some(true), _) if !has_array || is_array(entry) => Fate::Erased,
+            (Some(true), _) if is_array(entry) || !may_be_member(entry) => Fate::Erased,
             _ => Fate::Unknown,
         };
-        let disks = Vec::from_iter(all.into_iter().map(|entry| (Disk::of(entry), fate(entry))));
+        let disks = Vec::from_iter(all.iter().map(|entry| (Disk::of(entry), fate(entry))));
         let serial = text(&inventory["system_vendor"]["serial_number"]);
 
         // A disk that has appeared since the step began does not count as found.

@@ -7,7 +7,8 @@ use crate::hardware::root_device::choice::{Hints, hints_in, matches};
 use crate::json::Json;
 use crate::machine::Flow;
 use crate::node::provision::ProvisionState::{
-    Active, Adopting, Available, CleanHold, CleanWait, Cleaning, Deleting, Deploying, Rescue,
+    Active, Adopting, Available, CleanHold, CleanWait, Cleaning, Deleting, DeployHold, Deploying,
+    Rescue, WaitCallBack,
 };
 use crate::node::ramdisk::is_live;
 use crate::node::record::NodeRecord;
@@ -47,7 +48,12 @@ pub(super) fn skip_hints(node: &NodeRecord) -> Vec<Hints> {
 pub(super) fn is_skipped(hints: &[Hints], entry: &Value) -> Option<bool> {
     let result =
         |hints: &Hints| matches(entry, hints).filter(|_| !hints.contains_key("volume_name"));
-    let results = Vec::from_iter(hints.iter().map(result));
+    any_of(hints.iter().map(result))
+}
+
+/// Whether one of the `results` is true; `None` if that depends on an unknown one.
+pub(super) fn any_of(results: impl Iterator<Item = Option<bool>>) -> Option<bool> {
+    let results = Vec::from_iter(results);
     match results.contains(&Some(true)) {
         true => Some(true),
         false => (!results.contains(&None)).then_some(false),
@@ -65,6 +71,12 @@ impl NodeRecord {
     #[must_use]
     pub fn known_disks(&self) -> &[super::Disk] {
         self.disks.as_ref().map_or(&[], |disks| &disks.known)
+    }
+
+    /// Returns the WWNs of the controller's volumes at the last deployment.
+    #[must_use]
+    pub fn known_volumes(&self) -> &[Box<str>] {
+        self.disks.as_ref().map_or(&[], |disks| &disks.volumes)
     }
 
     /// Returns the disk that has the system, if the deployment has recorded it.
@@ -161,6 +173,26 @@ impl NodeRecord {
         };
         if instances != self.instances() {
             self.edit_disks(|disks| disks.instances = instances);
+        }
+    }
+
+    /// Lets only a deployment that succeeds lower the number of known disks, after the record has
+    /// changed from `old`. `apply` runs this code.
+    pub(crate) fn follow_known_disks(&mut self, old: &Self) {
+        let state = self.provision_state;
+        let is_deploying = matches!(state, Deploying | WaitCallBack | DeployHold);
+        let has_before = (self.disks.as_ref()).is_some_and(|one| !one.known_before.is_empty());
+        if is_deploying && !has_before && self.known_disks().len() < old.known_disks().len() {
+            self.edit_disks(|disks| disks.known_before = old.known_disks().into());
+        } else if !is_deploying && has_before {
+            self.edit_disks(|disks| {
+                let before = std::mem::take(&mut disks.known_before);
+                if state != Active {
+                    disks.known = before;
+                    // The missing disks can have become one of these volumes.
+                    disks.volumes = Box::default();
+                }
+            });
         }
     }
 

@@ -166,7 +166,7 @@ impl fmt::Display for Stop {
 pub struct DiskPlan<'a> {
     /// The entry of the inventory that gets the image.
     pub image: Choice<'a>,
-    /// Whether the agent has to be told that disk, because it could choose another one.
+    /// Whether the agent needs the name of that disk, because it could choose another one.
     pub names_image_disk: bool,
     /// What the agent gets beside the node's own `skip_block_devices`, so that it leaves
     /// [`NodeRecord::kept_disks`] alone.

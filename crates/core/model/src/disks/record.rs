@@ -30,6 +30,12 @@ pub(super) fn text(value: &Value) -> Box<str> {
     one_line(value.as_str().unwrap_or_default(), TEXT_CHARS_MAX).into()
 }
 
+/// Returns the WWN of an entry of the agent's inventory, with its extension.
+pub(super) fn wwn(entry: &Value) -> Box<str> {
+    let long = Some(text(&entry["wwn_with_extension"])).filter(|wwn| !wwn.is_empty());
+    long.unwrap_or_else(|| text(&entry["wwn"]))
+}
+
 impl Disk {
     /// Reads an entry of the agent's inventory.
     pub(super) fn of(entry: &Value) -> Self {
@@ -105,6 +111,13 @@ pub struct DiskRecord {
     /// Whether the machine has, or has had, an instance.
     #[serde(with = "crate::level::Since::<9>")]
     pub instances: Instances,
+    /// The WWNs of the disks that have shared a serial number at the last deployment, as the
+    /// volumes of a controller do.
+    #[serde(with = "crate::level::Since::<9>")]
+    pub volumes: Box<[Box<str>]>,
+    /// What `known` was, while a deployment runs that has found fewer disks.
+    #[serde(with = "crate::level::Since::<9>")]
+    pub known_before: Box<[Disk]>,
 }
 
 /// Whether a machine has run an instance. Stored in the log: append variants only.
@@ -157,6 +170,9 @@ pub struct SystemDisk {
     pub disk: Disk,
     /// With its extension; empty if unknown.
     pub wwn: Box<str>,
+    /// For a software RAID, the WWN or else the serial number of each of its disks.
+    #[serde(with = "crate::level::Since::<9>")]
+    pub members: Box<[Box<str>]>,
 }
 
 /// What happens to a disk. Stored in the log: append variants only.

@@ -1,9 +1,10 @@
 //! Finds the remote disks, such as LUNs, that can have the data of another machine (ADR 77).
 
-use super::count::{Attachment, arrays, entries, own};
+use super::array::arrays_on;
+use super::count::{Attachment, arrays, entries};
+use super::lsblk::members;
 use super::node::{hints, is_skipped, skip_hints};
 use super::record::{KeepReason, RemoteDisk, SystemDisk};
-use super::root_volume::OVERHEAD_BYTES_MAX;
 use super::software_raid::{is_software, volumes};
 use crate::hardware::root_device::choice::{Hints, matches, names_one_disk};
 use crate::level::Feature;
@@ -182,30 +183,14 @@ impl<'a> RemoteDisks<'a> {
         (!is_shared(first) || is_only || is_hinted).then_some(first)
     }
 
-    /// The agent assembles a software RAID that it finds on kept disks, and would erase it. An
-    /// inventory shows no members, so such an array is known by its size.
+    /// Keeps each array on kept disks, for the reason of one of them.
     fn keep_arrays(&mut self) {
-        let has_own_array = volumes(&self.node.raid_config).iter().any(is_software);
-        let own_bytes = self.node.system_array_bytes();
-        let local = Vec::from_iter(own(self.inventory));
-        let kept = Vec::from_iter(self.disks.iter().filter(|one| one.kept.is_some()).cloned());
-        for array in arrays(self.inventory).map(SystemDisk::of) {
-            let is_made_of = |bytes: u64, count: u64| {
-                let least = bytes
-                    .saturating_sub(OVERHEAD_BYTES_MAX)
-                    .saturating_mul(count);
-                (least..=bytes.saturating_mul(count)).contains(&array.disk.size)
-            };
-            let may_be_on = |one: &&RemoteDisk| {
-                (1..=kept.len() as u64).any(|count| is_made_of(one.disk.disk.size, count))
-            };
-            let mut sizes = local.iter().filter_map(|entry| entry["size"].as_u64());
-            let is_own = own_bytes == Some(array.disk.size)
-                || has_own_array && sizes.any(|bytes| is_made_of(bytes, 1));
-            if let Some(member) = kept.iter().find(may_be_on).filter(|_| !is_own) {
-                let kept = member.kept.clone();
-                self.disks.push(RemoteDisk { disk: array, kept });
-            }
+        let kept = Vec::from_iter(remote(self.inventory).filter(|one| self.reason(one).is_some()));
+        for array in arrays_on(self.node, self.inventory, &kept) {
+            let disks = members(self.inventory, array).unwrap_or_else(|| kept.clone());
+            let kept = disks.into_iter().find_map(|one| self.reason(one)).cloned();
+            let disk = SystemDisk::of(array);
+            self.disks.push(RemoteDisk { disk, kept });
         }
     }
 }
@@ -234,7 +219,7 @@ pub(super) fn kept_hints(node: &NodeRecord, inventory: &Value) -> Vec<Hints> {
         own.map(|one| json!({"serial": one.disk.disk.serial, "wwn_with_extension": one.disk.wwn})),
     );
     let identifiers = node.kept_disks().flat_map(|one| {
-        let SystemDisk { disk, wwn } = &one.disk;
+        let SystemDisk { disk, wwn, .. } = &one.disk;
         [("serial", &disk.serial), ("wwn_with_extension", wwn)]
             .map(|(key, value)| (key, value.to_string()))
     });

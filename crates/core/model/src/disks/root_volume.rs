@@ -1,21 +1,17 @@
 //! Finds the root volume of an existing software RAID. The agent knows that volume only in the boot
-//! that has created it, and its inventory shows no more of an array than a name and a size.
+//! that has created it.
 
+use super::array::OVERHEAD_BYTES_MAX;
 use super::count::{arrays, own};
+use super::lsblk::members;
+use super::record::Disk;
 use super::software_raid::{is_software, may_name, volumes};
 use crate::node::record::NodeRecord;
 use serde_json::Value;
 use std::ops::RangeInclusive;
 
-/// The deploy step that replaces a machine's RAID volumes.
-pub const APPLY_RAID: &str = "raid.apply_configuration";
-
 /// What the agent leaves free on each member for the EFI partition (`raid_utils.py`).
 const EFI_BYTES: u64 = 550 << 20;
-
-/// How much smaller than requested a mirror can be: by the EFI partition, mdadm's metadata of up to
-/// 264 MiB, and the alignment of the partitions.
-pub(super) const OVERHEAD_BYTES_MAX: u64 = 1536 << 20;
 
 /// Why no array is known to be the root volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -60,6 +56,22 @@ fn with_size<'a>(inventory: &'a Value, sizes: &[RangeInclusive<u64>]) -> Vec<&'a
     arrays(inventory).filter(has_size).collect()
 }
 
+/// Whether an array is on disks that the machine has had before, and that `raid_config` does not
+/// name for the root volume. A new disk can be a replacement.
+fn is_on_other_disks(node: &NodeRecord, inventory: &Value, array: &Value) -> bool {
+    let all = volumes(&node.raid_config);
+    let root = all.iter().find(|one| one["is_root_volume"] == true);
+    let named = root.and_then(|root| root["physical_disks"].as_array());
+    let is_known = |disk: &&Value| {
+        let mut known = node.known_disks().iter();
+        known.any(|known| known.is_same(&Disk::of(disk)))
+    };
+    (named.zip(members(inventory, array))).is_some_and(|(named, disks)| {
+        let is_named = |disk: &&Value| named.iter().any(|member| may_name(member, disk));
+        !named.is_empty() && !disks.iter().any(is_named) && disks.iter().any(is_known)
+    })
+}
+
 /// Returns the root volume that the running deployment has created. The agent numbers the arrays in
 /// the order of the volumes, with the size `MAX` last (`hardware.py`). A site's hardware manager
 /// or a reboot can give them other names, so a size that only one mirror has comes first.
@@ -86,18 +98,21 @@ pub(super) fn find_root_volume<'a>(
     node: &NodeRecord,
     inventory: &'a Value,
 ) -> Result<&'a Value, NoRootVolume> {
+    let is_other = |array: &&Value| is_on_other_disks(node, inventory, array);
     let mut found = with_size(inventory, &root_sizes(node, inventory));
     if let Some(written) = node.system_array_bytes() {
         let former = with_size(inventory, &[written..=written]);
-        // Without `--raid`, a deployment can have written another volume of `raid_config`.
-        let has_missed_root = volumes(&node.raid_config).len() > 1
-            && !former.is_empty()
+        // Without `--raid`, a deployment can have written another array.
+        let is_other_volume = volumes(&node.raid_config).len() > 1
             && !found.is_empty()
             && !found.iter().any(|array| former.contains(array));
+        let has_missed_root =
+            !former.is_empty() && (is_other_volume || former.iter().all(is_other));
         if !has_missed_root {
             found = former;
         }
     }
+    found.retain(|array| !is_other(array));
     match found[..] {
         [only] => Ok(only),
         [] => Err(NoRootVolume::Missing),

@@ -1,20 +1,19 @@
 //! What `skip_block_devices` keeps besides the disks that the agent matches with it.
 
-use super::count::{Attachment, arrays, entries};
-use super::node::{is_skipped, skip_hints};
+use super::array::arrays_on;
+use super::count::{arrays, disks};
+use super::lsblk::BlockDevice;
+use super::node::{any_of, is_skipped, skip_hints};
 use super::record::Disk;
-use super::root_volume::OVERHEAD_BYTES_MAX;
-use super::software_raid::has_software_raid;
 use crate::hardware::root_device::choice::{Hints, matches};
 use crate::machine::Volume;
 use crate::node::record::NodeRecord;
 use serde_json::{Value, json};
 
-/// Returns the disks of an inventory that `skip_block_devices` names, and the others.
-fn partition<'a>(node: &NodeRecord, inventory: &'a Value) -> (Vec<&'a Value>, Vec<&'a Value>) {
+/// Returns the disks of an inventory that `skip_block_devices` names.
+fn skipped_disks<'a>(node: &NodeRecord, inventory: &'a Value) -> Vec<&'a Value> {
     let hints = skip_hints(node);
-    let disks = entries(inventory).filter(|entry| Attachment::of(entry) != Attachment::Array);
-    disks.partition(|entry| is_skipped(&hints, entry) == Some(true))
+    Vec::from_iter(disks(inventory).filter(|entry| is_skipped(&hints, entry) == Some(true)))
 }
 
 /// Whether `skip_block_devices` names disks that the agent's RAID steps would take. These steps
@@ -23,27 +22,26 @@ fn partition<'a>(node: &NodeRecord, inventory: &'a Value) -> (Vec<&'a Value>, Ve
 pub fn has_skipped_disks(node: &NodeRecord, inventory: &Value) -> bool {
     let hints = skip_hints(node);
     !hints.iter().any(|hints| hints.contains_key("volume_name"))
-        && !partition(node, inventory).0.is_empty()
+        && !skipped_disks(node, inventory).is_empty()
 }
 
-/// Returns the arrays that can consist of skipped disks. The agent assembles such an array, and
-/// would erase it. An inventory shows no members, so the array is known by its size.
+/// Returns the arrays on skipped disks.
 #[must_use]
 pub fn skipped_arrays<'a>(node: &NodeRecord, inventory: &'a Value) -> Vec<&'a Value> {
-    let (skipped, others) = partition(node, inventory);
-    let may_be_on = |array: &Value, disks: &[&Value]| {
-        let fits = |bytes: u64, count: u64| {
-            let least = bytes.saturating_sub(OVERHEAD_BYTES_MAX);
-            (least.saturating_mul(count)..=bytes.saturating_mul(count))
-                .contains(&Disk::of(array).size)
-        };
-        let mut sizes = disks.iter().filter_map(|disk| disk["size"].as_u64());
-        disks.len() >= 2 && sizes.any(|bytes| (1..=disks.len() as u64).any(|n| fits(bytes, n)))
-    };
-    let is_system = |array: &Value| Some(Disk::of(array).size) == node.system_array_bytes();
-    let has_new_array = has_software_raid(&node.raid_config) && !arrays(inventory).any(is_system);
-    let is_own = |array: &Value| is_system(array) || has_new_array && may_be_on(array, &others);
-    Vec::from_iter(arrays(inventory).filter(|array| may_be_on(array, &skipped) && !is_own(array)))
+    arrays_on(node, inventory, &skipped_disks(node, inventory))
+}
+
+/// Whether the agent's deletion of software RAID, which ignores `skip_block_devices`, certainly
+/// writes to nothing that this property names.
+#[must_use]
+pub fn skips_no_raid(node: &NodeRecord, inventory: &Value) -> bool {
+    let hints = skip_hints(node);
+    let is_given_up = |entry: &Value| is_skipped(&hints, entry) == Some(false);
+    let is_no_member = |disk: &Value| BlockDevice::of(disk).is_some_and(|one| !one.is_raid_member);
+    hints.is_empty()
+        || arrays(inventory).next().is_some()
+            && arrays(inventory).all(is_given_up)
+            && disks(inventory).all(|disk| is_given_up(disk) || is_no_member(disk))
 }
 
 /// Returns entries for `skip_block_devices` that match [`skipped_arrays`] and their partitions.
@@ -84,11 +82,7 @@ impl NodeRecord {
                 false => (!all.contains(&None)).then_some(true),
             }
         };
-        let results = Vec::from_iter(skip_hints(self).iter().map(names));
-        match results.contains(&Some(true)) {
-            true => Some(true),
-            false => (!results.contains(&None)).then_some(false),
-        }
+        any_of(skip_hints(self).iter().map(names))
     }
 }
 

@@ -3,7 +3,7 @@
 //! The agent returns the request as its result, and a request without `physical_disks` means all
 //! disks of that boot. So baton adds the members before it stores `raid_config`.
 
-use super::count::{Attachment, arrays, entries, own};
+use super::count::{arrays, disks, entries, own};
 use super::node::{is_skipped, skip_hints};
 use super::record::Disk;
 use crate::hardware::root_device::choice::{Choice, choose, hints_in, matches, names_one_disk};
@@ -14,7 +14,9 @@ use serde_json::{Value, json};
 /// What identifies a disk at every boot, best first.
 const IDENTIFIERS: [&str; 4] = ["serial", "wwn_with_extension", "wwn", "by_path"];
 
-pub(super) fn volumes(config: &Json) -> Vec<Value> {
+/// Returns the volumes of a RAID configuration.
+#[must_use]
+pub fn volumes(config: &Json) -> Vec<Value> {
     match config.to_map().remove("logical_disks") {
         Some(Value::Array(volumes)) => volumes,
         _ => Vec::new(),
@@ -61,6 +63,12 @@ fn members(volume: &Value) -> &[Value] {
     volume["physical_disks"].as_array().map_or(&[], |all| all)
 }
 
+/// Returns the hints in `physical_disks` of all software volumes.
+pub(super) fn named_members(config: &Json) -> Vec<Value> {
+    let all = software_volumes(config);
+    all.iter().flat_map(members).cloned().collect()
+}
+
 pub(super) fn may_name(member: &Value, entry: &Value) -> bool {
     let hints = member.as_object();
     hints.is_none_or(|hints| matches(entry, hints) != Some(false))
@@ -79,12 +87,6 @@ fn has_identified_members(volume: &Value) -> bool {
     !members(volume).is_empty() && members(volume).iter().all(is_identifier)
 }
 
-/// Returns the entries of an inventory that can be members.
-fn candidates(inventory: &Value) -> Vec<&Value> {
-    let all = entries(inventory);
-    Vec::from_iter(all.filter(|entry| Attachment::of(entry) != Attachment::Array))
-}
-
 /// Returns a hint that fits `disk`, and no other of `disks`. The name is the last resort.
 fn identify(disk: &Value, disks: &[&Value]) -> Value {
     let keys = IDENTIFIERS.into_iter();
@@ -96,7 +98,7 @@ fn identify(disk: &Value, disks: &[&Value]) -> Value {
 
 /// Returns the volume with the members that the agent chooses among `disks`: for each hint the
 /// first fit that is left, and without hints all (`raid_utils.py`, `get_block_devices_for_raid`).
-/// `all` has the disks from which the members must be told apart.
+/// `all` has the disks from which the members must differ.
 fn with_chosen_members(volume: &Value, disks: &[&Value], all: &[&Value]) -> Option<Value> {
     let mut left = disks.to_vec();
     let mut take = |member: &Value| {
@@ -121,7 +123,7 @@ fn with_chosen_members(volume: &Value, disks: &[&Value], all: &[&Value]) -> Opti
 /// members of its software volumes.
 #[must_use]
 pub fn with_members(config: &Json, inventory: &Value) -> Json {
-    let disks = candidates(inventory);
+    let disks = Vec::from_iter(disks(inventory));
     let all = software_volumes(config).into_iter();
     let all = all.map(|volume| with_chosen_members(&volume, &disks, &disks));
     match all.collect::<Option<Vec<_>>>() {
@@ -167,7 +169,11 @@ fn with_replacements(
     mut wanted: Vec<Value>,
     inventory: &Value,
 ) -> Option<Vec<Value>> {
-    let (today, known, skipped) = (candidates(inventory), node.known_disks(), skip_hints(node));
+    let (today, known, skipped) = (
+        Vec::from_iter(disks(inventory)),
+        node.known_disks(),
+        skip_hints(node),
+    );
     let named = Vec::from_iter(wanted.iter().flat_map(members).cloned());
     let is_spare = |entry: &&Value| {
         !known.is_empty()
@@ -205,7 +211,10 @@ fn with_replacements(
 /// replacement. Returns `None` if there are no such volumes, or if a member is unknown or gone.
 #[must_use]
 pub fn software_raid(node: &NodeRecord, inventory: &Value) -> Option<Vec<Value>> {
-    let (recorded, today) = (software_volumes(&node.raid_config), candidates(inventory));
+    let (recorded, today) = (
+        software_volumes(&node.raid_config),
+        Vec::from_iter(disks(inventory)),
+    );
     let is_identified = |all: &[Value]| !all.is_empty() && all.iter().all(has_identified_members);
     if recorded.is_empty() || !inventory["disks"].is_array() {
         return Some(recorded).filter(|all| is_identified(all));

@@ -7,7 +7,13 @@ use std::collections::BTreeMap;
 
 const METADATA_STEP: &str = "deploy.erase_devices_metadata";
 const EXPRESS_STEP: &str = "deploy.erase_devices_express";
-const RAID_STEP: &str = "raid.delete_configuration";
+
+/// The step that deletes a machine's RAID volumes.
+pub const DELETE_RAID: &str = "raid.delete_configuration";
+/// The step that creates the volumes of `target_raid_config`.
+pub const CREATE_RAID: &str = "raid.create_configuration";
+/// The deploy step that replaces a machine's RAID volumes.
+pub const APPLY_RAID: &str = "raid.apply_configuration";
 
 /// The agent's steps that write to no disk.
 const HARMLESS: [&str; 6] = [
@@ -69,14 +75,13 @@ impl CleaningSteps {
             priority(step) > 0
                 && !known.contains(&step)
                 && !HARMLESS.contains(&step)
-                && (step != RAID_STEP || others == Fate::Kept)
+                && (step != DELETE_RAID || others == Fate::Kept)
         };
         Self {
             nvme: if formats { Fate::Erased } else { others },
             others,
             // Among equal priorities, the steps of the interface `deploy` come first.
-            deletes_raid: priority(RAID_STEP) > last
-                && priority("raid.create_configuration") <= last,
+            deletes_raid: priority(DELETE_RAID) > last && priority(CREATE_RAID) <= last,
             has_unknown_step: priorities.keys().any(|step| is_unknown(step)),
         }
     }

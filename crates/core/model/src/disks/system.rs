@@ -2,8 +2,9 @@
 //! (ADR 77). The kernel's name of a disk can differ at each boot, so it identifies nothing.
 
 use super::count::entries;
+use super::lsblk::members;
 use super::node::{hints, is_skipped, skip_hints};
-use super::record::{Disk, SystemDisk, text};
+use super::record::{Disk, SystemDisk, wwn};
 use crate::hardware::root_device::choice::{Choice, Hints, choose, matches, names_one_disk};
 use crate::machine::DISK_BYTES_MIN;
 use crate::node::record::NodeRecord;
@@ -39,19 +40,45 @@ impl fmt::Display for NoSystemDisk {
     }
 }
 
+fn member_identifiers(inventory: &Value, array: &Value) -> Box<[Box<str>]> {
+    let disks = members(inventory, array).unwrap_or_default().into_iter();
+    let identifier = |disk| {
+        let mut all = [wwn(disk), Disk::of(disk).serial].into_iter();
+        all.find(|one| !one.is_empty())
+    };
+    disks.filter_map(identifier).collect()
+}
+
 impl SystemDisk {
     /// Returns the disk with this name in the agent's inventory.
     #[must_use]
     pub fn named(inventory: &Value, name: &str) -> Option<Self> {
         let found = entries(inventory).find(|entry| entry["name"] == name);
-        found.map(Self::of)
+        found.map(|entry| Self {
+            members: member_identifiers(inventory, entry),
+            ..Self::of(entry)
+        })
     }
 
     pub(super) fn of(entry: &Value) -> Self {
-        let long = Some(text(&entry["wwn_with_extension"])).filter(|wwn| !wwn.is_empty());
         Self {
             disk: Disk::of(entry),
-            wwn: long.unwrap_or_else(|| text(&entry["wwn"])),
+            wwn: wwn(entry),
+            members: Box::default(),
+        }
+    }
+
+    /// Returns the entries of an inventory that can be this disk. Among arrays of one size, those
+    /// with a recorded member come first.
+    fn find<'a>(&self, inventory: &'a Value) -> Vec<&'a Value> {
+        let same = self.candidates(&Vec::from_iter(entries(inventory)));
+        let has_member = |entry: &&Value| {
+            let today = member_identifiers(inventory, entry);
+            today.iter().any(|member| self.members.contains(member))
+        };
+        match same.iter().any(has_member) {
+            true => same.into_iter().filter(has_member).collect(),
+            false => same,
         }
     }
 
@@ -130,7 +157,7 @@ pub(super) fn find_system_disk<'a>(
     let (disks, hints) = (Vec::from_iter(entries(inventory)), hints(node));
     let is_identified = hints.as_ref().is_some_and(names_one_disk);
     if let Some(recorded) = node.system_disk() {
-        return match recorded.candidates(&disks) {
+        return match recorded.find(inventory) {
             same if same.len() == 1 => Ok(same[0]),
             same if !same.is_empty() => only_fit(node, same),
             _ if is_identified => only_fit(node, disks),
@@ -160,7 +187,7 @@ pub(super) fn find_system_disk<'a>(
 /// one since its deployment.
 pub(super) fn rebuild_disk<'a>(node: &NodeRecord, inventory: &'a Value) -> Option<&'a Value> {
     let (recorded, hints, skipped) = (node.system_disk()?, hints(node), skip_hints(node));
-    let mut same = recorded.candidates(&Vec::from_iter(entries(inventory)));
+    let mut same = recorded.find(inventory);
     same.retain(|entry| is_skipped(&skipped, entry) != Some(true));
     let disk = match same[..] {
         [only] => only,
@@ -190,6 +217,7 @@ pub(super) fn rebuild_disk<'a>(node: &NodeRecord, inventory: &'a Value) -> Optio
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::disks::record::text;
     use crate::json::Json;
 
     /// Each disk is `name:serial:wwn:GiB`. Returns the chosen name, or the kind of the error.
@@ -248,6 +276,24 @@ mod tests {
                 "{recorded} {today}"
             );
         }
+    }
+
+    #[test]
+    fn of_two_equal_arrays_the_one_with_a_recorded_member_has_the_system() {
+        let inventory = |first: &str, second: &str| {
+            let disks =
+                ["A", "B", "C"].map(|one| json!({"name": format!("/dev/{one}"), "serial": one}));
+            let arrays = ["/dev/md0", "/dev/md1"].map(|name| json!({"name": name, "size": 9}));
+            let mut inventory = json!({"disks": ([&disks[..], &arrays].concat())});
+            let lsblk =
+                format!("KNAME=\"md0\" PKNAME=\"{first}\"\nKNAME=\"md1\" PKNAME=\"{second}\"");
+            crate::disks::add_lsblk(&mut inventory, &lsblk);
+            inventory
+        };
+        let recorded = SystemDisk::named(&inventory("A", "B"), "/dev/md0").unwrap();
+        let (renamed, replaced) = (inventory("B", "A"), inventory("B", "C"));
+        assert_eq!(recorded.find(&renamed), [&renamed["disks"][4]]);
+        assert_eq!(recorded.find(&replaced).len(), 2);
     }
 
     #[test]

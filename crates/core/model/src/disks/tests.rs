@@ -316,3 +316,27 @@ fn a_preview_says_nothing_or_all_only_if_that_is_so() {
     node.automated_clean = Some(false);
     assert!(text(&[], &node).starts_with("nothing is erased"));
 }
+
+#[test]
+fn a_volume_is_certainly_missing_if_the_others_have_their_wwns() {
+    let volume = |letter, wwn| with(disk(letter, "CONTROLLER"), "wwn", wwn);
+    let before = [volume('a', "0x1"), volume('b', "0x2")];
+    let mut node = node_with(&before);
+    node.edit_disks(|disks| disks.volumes = volume_wwns(&json!({"disks": before})));
+    assert_eq!(verdict(&node, &[volume('a', "0x2")]), Some(true));
+    assert_eq!(verdict(&node, &[volume('a', "0x3")]), Some(false));
+}
+
+#[test]
+fn only_a_deployment_that_succeeds_forgets_a_disk() {
+    use crate::node::provision::ProvisionState::{Active, DeployFailed, Deploying};
+    for (end, known) in [(Active, 1), (DeployFailed, 2)] {
+        let old = node_with(&[disk('a', "A"), disk('b', "B")]);
+        let mut node = node_with(&[disk('a', "A")]);
+        for state in [Deploying, end] {
+            node.provision_state = state;
+            node.follow_known_disks(&old);
+        }
+        assert_eq!(node.known_disks().len(), known);
+    }
+}

@@ -91,9 +91,9 @@ pub struct AgentSteps {
     /// controller. It stays on this conductor.
     #[serde(skip)]
     pub has_own_raid_steps: bool,
-    /// Whether the cluster has the feature `RaidMembers`. It stays on this conductor.
+    /// The feature level of the cluster. It stays on this conductor.
     #[serde(skip)]
-    pub may_add_raid_steps: bool,
+    pub level: u32,
     /// The machine's remote disks; `None` if they were not read. It stays on this conductor.
     #[serde(skip)]
     pub remote_disks: Option<Box<[crate::disks::RemoteDisk]>>,

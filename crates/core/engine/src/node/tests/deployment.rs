@@ -77,7 +77,7 @@ impl Agent {
         ];
         AgentSteps {
             port: None,
-            may_add_raid_steps: true,
+            level: baton_model::level::LEVEL,
             remote_disks: self.remote_disks.clone(),
             inventory: self.inventory(),
             has_own_raid_steps: self.has_own_raid_steps,

@@ -3,7 +3,9 @@
 
 use super::catalog::is_agent_defined;
 use baton_model::command::NodeChange;
-use baton_model::disks::{APPLY_RAID, DiskPlan, NEXT_IMAGE, ROOT_VOLUME, Work};
+use baton_model::disks::{
+    APPLY_RAID, CREATE_RAID, DELETE_RAID, DiskPlan, NEXT_IMAGE, ROOT_VOLUME, Work,
+};
 use baton_model::disks::{
     arrays, has_skipped_disks, is_software_raid, skipped_arrays, without_kept_members,
 };
@@ -13,9 +15,6 @@ use baton_model::node::protection::ProtectionKind;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{IN_BAND, Progress, RAID_TARGET, name};
 use serde_json::Value;
-
-const DELETE_RAID: &str = "raid.delete_configuration";
-const CREATE_RAID: &str = "raid.create_configuration";
 
 /// Notes in `node` whether an image follows the cleaning that a request with these `arguments`
 /// begins, and returns the change that stores this.
@@ -59,26 +58,21 @@ pub(in crate::work) fn fit(
     let has_controller = found.has_own_raid_steps
         && !is_software_raid(&node.target_raid_config)
         && !is_software_raid(&node.raid_config);
-    if node.kept_disks().next().is_some() {
-        let kept = node.describe_kept_disks().unwrap_or_default();
+    let kept = (node.describe_kept_disks()).filter(|_| node.kept_disks().next().is_some());
+    if (kept.is_some() || has_skipped_disks(&node, &inventory)) && !has_controller {
         let is_automated = flow == Flow::Clean && !progress.is_explicit(&node);
+        let which = kept.as_deref().unwrap_or("see skip_block_devices");
         for step in steps.split_off(done) {
-            let step = match is_agent_defined(&node, flow, &step) && !has_controller {
+            let step = match is_agent_defined(&node, flow, &step) {
                 true => without_kept_disks(&node, step, &inventory, is_automated),
                 false => Ok(Some(step)),
             };
-            steps.extend(step.map_err(|cause| format!("{cause}; {kept}"))?);
+            steps.extend(step.map_err(|cause| format!("{cause}; {which}"))?);
         }
+    }
+    if let Some(kept) = kept {
         let text = format!("No step writes to disks that another machine may use; {kept}.");
         changes.push(NodeChange::Warning(text.into()));
-    } else if has_skipped_disks(&node, &inventory) && !has_controller {
-        let is_automated = flow == Flow::Clean && !progress.is_explicit(&node);
-        for step in steps.split_off(done) {
-            steps.extend(match is_agent_defined(&node, flow, &step) {
-                true => without_skipped_disks(&node, step, &inventory, is_automated)?,
-                false => Some(step),
-            });
-        }
     }
     if let Some(bytes) = progress.info().remove(NEXT_IMAGE)
         && flow == Flow::Clean
@@ -99,10 +93,11 @@ fn check_next_image(
     inventory: &Value,
     needed_bytes: Option<u64>,
 ) -> Result<(), String> {
+    // The steps around an erasure bring no new volume, unless they create one that is gone.
     let changes_volumes = |step: &Value| {
-        let is_idle =
-            step[IN_BAND] == true && name(step) == DELETE_RAID && !may_have_arrays(inventory);
-        step["interface"] == "raid" && !is_idle
+        let adds_none =
+            step[IN_BAND] == true && (name(step) == DELETE_RAID || may_have_arrays(inventory));
+        step["interface"] == "raid" && !adds_none
     };
     if steps.iter().any(changes_volumes) || node.is_protected_by(ProtectionKind::Erasure) {
         return Ok(());
@@ -117,67 +112,47 @@ fn check_next_image(
     })
 }
 
-/// Returns a step of the agent in a form that leaves the kept disks alone; `None` to leave it out.
-/// The agent's RAID steps ignore `skip_block_devices`, and its deletion wipes the members of every
-/// array that it can reach.
+/// Returns why the agent must delete no software RAID, although the machine may have one. Its
+/// deletion wipes the members of every array that it can reach.
+fn why_arrays_stay(node: &NodeRecord, inventory: &Value) -> Option<String> {
+    const WRITES_ALL: &str = "the deploy agent cannot delete a software RAID without writing to \
+                              all disks, so unmap the remote ones first";
+    if node.kept_disks().next().is_some() {
+        return may_have_arrays(inventory).then(|| WRITES_ALL.to_owned());
+    }
+    let name = skipped_arrays(node, inventory).first()?["name"].as_str()?;
+    Some(format!(
+        "the deploy agent deletes all software RAID, and {name} may be on skipped disks. Name that array with `volume_name`"
+    ))
+}
+
+/// Returns a step of the agent in a form that leaves the kept and the skipped disks alone; `None`
+/// to leave it out. The agent's RAID steps ignore `skip_block_devices`.
 fn without_kept_disks(
     node: &NodeRecord,
     mut step: Value,
     inventory: &Value,
     is_automated: bool,
-) -> Result<Option<Value>, &'static str> {
-    const DELETES_ALL: &str = "the deploy agent cannot delete a software RAID without writing to \
-                               all disks, so unmap the remote ones first";
-    let has_arrays = may_have_arrays(inventory);
+) -> Result<Option<Value>, String> {
+    let (name, has_remote) = (name(&step), node.kept_disks().next().is_some());
+    let deletes =
+        name == DELETE_RAID || name == APPLY_RAID && step["args"]["delete_existing"] != false;
     let is_optional = is_automated || step[IN_BAND] == true;
-    match name(&step).as_str() {
-        DELETE_RAID if has_arrays && !is_optional => return Err(DELETES_ALL),
-        DELETE_RAID => return Ok(None),
-        CREATE_RAID if has_arrays && is_optional => return Ok(None),
-        CREATE_RAID => {
+    match (name.as_str(), why_arrays_stay(node, inventory)) {
+        (DELETE_RAID | CREATE_RAID, Some(_)) if is_optional => return Ok(None),
+        (_, Some(cause)) if deletes => return Err(cause),
+        (DELETE_RAID, None) if has_remote => return Ok(None),
+        (CREATE_RAID, _) => {
             let target = step.get(RAID_TARGET).cloned();
             let target = target.unwrap_or_else(|| node.target_raid_config.to_map().into());
             step[RAID_TARGET] = without_kept_members(node, target, inventory)?;
         }
-        APPLY_RAID if has_arrays && step["args"]["delete_existing"] != false => {
-            return Err(DELETES_ALL);
-        }
-        APPLY_RAID if step["args"].is_object() => {
+        (APPLY_RAID, _) if step["args"].is_object() => {
             let config = step["args"]["raid_config"].take();
             step["args"]["raid_config"] = without_kept_members(node, config, inventory)?;
-            step["args"]["delete_existing"] = false.into();
-        }
-        _ => {}
-    }
-    Ok(Some(step))
-}
-
-/// Like [`without_kept_disks`], for the disks of `skip_block_devices`. They belong to the machine,
-/// so a deletion runs unless it would find an array on them.
-fn without_skipped_disks(
-    node: &NodeRecord,
-    mut step: Value,
-    inventory: &Value,
-    is_automated: bool,
-) -> Result<Option<Value>, String> {
-    let (name, kept) = (name(&step), skipped_arrays(node, inventory));
-    let deletes =
-        name == DELETE_RAID || name == APPLY_RAID && step["args"]["delete_existing"] != false;
-    let fitted = |config| {
-        without_kept_members(node, config, inventory)
-            .map_err(|cause| format!("{cause}; see skip_block_devices"))
-    };
-    match (name.as_str(), kept.first()) {
-        (DELETE_RAID | CREATE_RAID, Some(_)) if is_automated => return Ok(None),
-        (_, Some(array)) if deletes => {
-            return Err(format!(
-                "the deploy agent deletes all software RAID, and {} may be on the disks that skip_block_devices names. Name that array there with `volume_name`",
-                array["name"].as_str().unwrap_or_default()
-            ));
-        }
-        (CREATE_RAID, _) => step[RAID_TARGET] = fitted(node.target_raid_config.to_map().into())?,
-        (APPLY_RAID, _) if step["args"].is_object() => {
-            step["args"]["raid_config"] = fitted(step["args"]["raid_config"].take())?;
+            if has_remote {
+                step["args"]["delete_existing"] = false.into();
+            }
         }
         _ => {}
     }
@@ -222,8 +197,7 @@ mod tests {
             let disks = sizes.map(|(name, gib): (_, u64)| {
                 json!({"name": format!("/dev/{name}"), "serial": name, "size": gib << 30})
             });
-            let fitted =
-                without_skipped_disks(&node, step.clone(), &json!({"disks": disks}), false);
+            let fitted = without_kept_disks(&node, step.clone(), &json!({"disks": disks}), false);
             let fitted = fitted.ok().flatten().unwrap_or_default();
             let found = fitted.pointer("/args/raid_config/logical_disks/0/physical_disks");
             assert_eq!(found, members.as_ref());

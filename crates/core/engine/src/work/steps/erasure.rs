@@ -4,17 +4,17 @@ use super::catalog::is_agent_defined;
 use super::step::{Outcome, StepResult, StepRun};
 use crate::work::{Next, NodeView, agent};
 use baton_model::command::{NodeChange, by};
-use baton_model::disks::{self, AgentErasure, Disk, ERASE_STEP, ErasureRecord};
+use baton_model::disks::{
+    self, AgentErasure, CREATE_RAID, DELETE_RAID, Disk, ERASE_STEP, ErasureRecord,
+};
 use baton_model::json::Json;
+use baton_model::level::Feature;
 use baton_model::machine::{AgentSteps, Flow};
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{IN_BAND, Progress, RAID_TARGET, name, name_of};
 use serde_json::{Value, json};
-
-const DELETE_RAID: &str = "raid.delete_configuration";
-const CREATE_RAID: &str = "raid.create_configuration";
 
 /// The key of the steps whose erasure has left data, so that it is repeated in a new boot.
 const REPEATED: &str = "baton_repeated";
@@ -61,7 +61,7 @@ fn may_delete(node: &NodeRecord, found: &AgentSteps) -> bool {
     // The agent would also wipe the arrays on skipped and kept disks. A site's own step could
     // delete the volumes of a controller, which nobody would erase then, unless it has made
     // software RAID. A site's hardware manager also has the steps that it inherits.
-    !node.skips_disks()
+    disks::skips_no_raid(node, &found.inventory.to_map().into())
         && remote.all(|one| one.kept.is_none())
         && (!found.has_own_raid_steps || disks::is_software_raid(&node.raid_config))
 }
@@ -125,7 +125,7 @@ pub(in crate::work) fn with_raid_steps(
         step
     });
     let is_forced = is_owed(view) || steps.iter().any(is_added);
-    let is_harmless = found.may_add_raid_steps
+    let is_harmless = Feature::RaidMembers.is_in(found.level)
         && !steps
             .iter()
             .chain(&rest[..erase])
@@ -173,6 +173,19 @@ pub(in crate::work) fn remember(view: NodeView<'_>, inventory: &Json) -> Vec<Nod
         true => know(view.node, found, &inventory),
         false => Vec::new(),
     }
+}
+
+/// Like [`remember`], for a deployment, which also stores the volumes of the controller.
+pub(in crate::work) fn remember_deployed(
+    view: NodeView<'_>,
+    found: &AgentSteps,
+) -> Vec<NodeChange> {
+    let mut changes = remember(view, &found.inventory);
+    let wwns = disks::volume_wwns(&found.inventory.to_map().into());
+    if Feature::DiskPlans.is_in(found.level) && *wwns != *view.node.known_volumes() {
+        changes.push(NodeChange::KnownVolumes(wwns));
+    }
+    changes
 }
 
 /// Returns the changes before the first of a cleaning's `steps`.

@@ -2,9 +2,9 @@
 
 use super::finding::Finding;
 use super::hints::{hints_name_array, hints_of, hints_of_instance, without_ended_instance};
-use super::raid::{has_software_root, volumes};
+use super::raid::has_software_root;
 use baton_model::disks::{
-    CONFIG_DRIVE_BYTES, DiskPlan, NoSystemDisk, Stop, SystemDisk, Target, Work,
+    CONFIG_DRIVE_BYTES, DiskPlan, NoSystemDisk, Stop, SystemDisk, Target, Work, volumes,
 };
 use baton_model::hardware::root_device::choice::{Choice, Hints, choose, impossible};
 use baton_model::node::record::NodeRecord;

@@ -89,7 +89,7 @@ impl Plan {
             created.and_then(|volumes| needed(raid::steps(node, volumes), &mut findings));
         if created.is_some_and(|volumes| raid::has_software_root(volumes))
             && arrays == Arrays::Kept
-            && !raid::volumes(&node.raid_config).is_empty()
+            && !baton_model::disks::volumes(&node.raid_config).is_empty()
         {
             findings.push(Finding::doubt(
                 "`--raid` deletes all its software RAID, also an array that its system has created; `--keep-data` keeps those",

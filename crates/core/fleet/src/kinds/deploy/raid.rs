@@ -2,9 +2,8 @@
 
 use super::hints::hints_name_array;
 use super::keep_data::write_image_step;
-use baton_model::disks::{Effect, Fate, ROOT_VOLUME};
+use baton_model::disks::{Effect, Fate, ROOT_VOLUME, volumes};
 use baton_model::hardware::{Provided, RaidInterface};
-use baton_model::json::Json;
 use baton_model::level::Feature;
 use baton_model::machine::{BootMode, Controller};
 use baton_model::node::boot::wanted_mode;
@@ -19,13 +18,6 @@ const PRIORITY: u32 = 90;
 
 /// Enough for the ids of half a dozen controllers.
 const PROBLEM_CHARS_MAX: usize = 250;
-
-pub(super) fn volumes(config: &Json) -> Vec<Value> {
-    match config.to_map().remove("logical_disks") {
-        Some(Value::Array(volumes)) => volumes,
-        _ => Vec::new(),
-    }
-}
 
 /// Whether a deployment destroys the data of a machine's software RAID, with or without `--raid`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -76,8 +68,6 @@ fn renewable(node: &NodeRecord) -> Option<Vec<Value>> {
     let is_renewable = has_software_root(&wanted)
         && wanted.iter().all(|one| one["controller"] == "software")
         && !hints_name_array(node)
-        && !node.skips_disks()
-        && node.kept_disks().next().is_none()
         && steps(node, &wanted).is_ok();
     is_renewable.then_some(wanted)
 }
@@ -85,7 +75,8 @@ fn renewable(node: &NodeRecord) -> Option<Vec<Value>> {
 /// Returns the volumes that `--raid` creates: those that the machine lacks. A software RAID without
 /// data is created again too, so that it fits today's target and disks.
 pub(super) fn wanted(node: &NodeRecord, arrays: Arrays) -> Option<Vec<Value>> {
-    missing(node).or_else(|| renewable(node).filter(|_| arrays == Arrays::Erased))
+    let keeps_disks = node.skips_disks() || node.kept_disks().next().is_some();
+    missing(node).or_else(|| renewable(node).filter(|_| arrays == Arrays::Erased && !keeps_disks))
 }
 
 /// Whether `--raid` keeps the machine's software RAID, and baton has to find its root volume.

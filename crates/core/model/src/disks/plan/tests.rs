@@ -42,7 +42,7 @@ fn record_first(node: &mut NodeRecord, disks: &str) {
     node.edit_disks(|record| record.system = Some(system));
 }
 
-/// Returns the disk that the agent is told, `agent` if it chooses, or the kind of the stop.
+/// Returns the disk that baton names, `agent` if it chooses, or the kind of the stop.
 fn outcome(node: &NodeRecord, work: Work, today: &str, inspected: &str) -> String {
     let today = inventory(today);
     let plan = DiskPlan::new(node, work, &today, &inventory(inspected));

@@ -1,0 +1,104 @@
+//! Reads the disks of a machine from its deploy agent, with the members of each software RAID.
+
+use super::Inner;
+use crate::agent::{Agent, Command, CommandReport};
+use crate::agent_logs;
+use crate::file_calls::INSPECTIONS;
+use baton_model::disks;
+use baton_model::json::Json;
+use baton_model::level::Feature;
+use baton_model::machine::{Flow, Inventory};
+use baton_model::node::steps::name_of;
+use serde_json::Value;
+
+/// The file of the agent's logs that lists the parents of each block device (`hardware.py`).
+const LSBLK: &str = "lsblk-full";
+
+fn is_logs(command: &CommandReport) -> bool {
+    &*command.name == "collect_system_logs"
+}
+
+/// Returns the agent's last command, apart from those for its logs.
+pub(super) fn last_command(commands: &[CommandReport]) -> Option<&CommandReport> {
+    commands.iter().rfind(|command| !is_logs(command))
+}
+
+/// Returns the agent's last logs, unless a step can have changed the arrays since.
+fn current_logs(commands: &[CommandReport]) -> Option<&CommandReport> {
+    let keeps_arrays = |command: &&CommandReport| {
+        let step = Flow::ALL.into_iter().find_map(|flow| command.step(flow));
+        let step = step.map(|step| name_of(&step)).unwrap_or_default();
+        !command.name.starts_with("execute_")
+            || step.starts_with("deploy.erase_devices")
+            || step == "deploy.write_image"
+    };
+    let mut since = commands.iter().rev().take_while(keeps_arrays);
+    since.find(|command| is_logs(command))
+}
+
+impl Inner {
+    /// Returns the parts of an inventory that decisions about disks need. Only a machine with an
+    /// array is asked for its logs, which takes seconds, and no error fails the work.
+    pub(super) async fn disks_of(
+        &self,
+        found: &Inventory,
+        agent: &Agent,
+        commands: &[CommandReport],
+    ) -> Json {
+        let mut parts = found.document.to_map();
+        parts.retain(|key, _| ["disks", "system_vendor"].contains(&key.as_str()));
+        let mut inventory = Value::Object(parts);
+        let has_array = disks::arrays(&inventory).next().is_some();
+        if has_array && self.records.state.read().has(Feature::DiskPlans) {
+            match self.lsblk(agent, commands).await {
+                Ok(lsblk) => disks::add_lsblk(&mut inventory, &lsblk),
+                Err(error) => {
+                    tracing::warn!(node = %agent.node, error, "could not ask the deploy agent for the members of its arrays");
+                }
+            }
+        }
+        inventory.as_object().map_or(Json::EMPTY, Json::from_map)
+    }
+
+    async fn lsblk(&self, agent: &Agent, commands: &[CommandReport]) -> Result<String, String> {
+        let archive = match current_logs(commands) {
+            Some(report) => report.system_logs(),
+            None => {
+                let report = self.client.run(agent, &Command::CollectSystemLogs).await;
+                report.map_err(|error| error.to_string())?.system_logs()
+            }
+        };
+        let archive = archive.ok_or("it has sent no logs")?;
+        let files = INSPECTIONS.run(move || agent_logs::unpack(&archive[..], &[LSBLK]));
+        let mut files = files.await.map_err(|error| error.to_string())?;
+        Ok(files.remove(LSBLK).unwrap_or_default())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::agent::CommandState::Succeeded;
+    use serde_json::json;
+
+    #[test]
+    fn logs_from_before_a_raid_step_are_not_used() {
+        let done = |name: &str, result| CommandReport {
+            id: "1".into(),
+            name: name.into(),
+            state: Succeeded(result),
+        };
+        for (interface, step, is_current) in [
+            ("deploy", "erase_devices", true),
+            ("raid", "delete_configuration", false),
+            ("deploy", "of_the_site", false),
+        ] {
+            let result = json!({"clean_step": {"interface": interface, "step": step}});
+            let commands = [
+                done("collect_system_logs", json!({})),
+                done("execute_clean_step", result),
+            ];
+            assert_eq!(current_logs(&commands).is_some(), is_current, "{step}");
+        }
+    }
+}
