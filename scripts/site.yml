@@ -50,6 +50,7 @@ nav:
           - docs/how-to/switches.md
           - docs/how-to/volumes.md
           - docs/how-to/lifecycle.md
+          - docs/how-to/erasure.md
           - docs/how-to/recipes.md
           - docs/how-to/rescue.md
       - Maintain hardware:

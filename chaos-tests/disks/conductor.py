@@ -14,6 +14,11 @@ WEB_HOST, WEB_PORT = "127.1.0.1", 8001
 CLEANINGS: dict[str, dict[str, dict[str, Any]]] = {
     "overwrite": {},
     "tables": {"DEFAULT": {"site_defaults": True}, "deploy": {"erase_devices_priority": 0}},
+    "nova": {
+        "DEFAULT": {"site_defaults": True},
+        "deploy": {"erase_devices_priority": 0, "fast_track": False},
+        "nova": {"endpoint_override": f"http://{WEB_HOST}:{WEB_PORT}", "send_power_notifications": False},
+    },
     "none": {"conductor": {"automated_clean": False}},
 }
 
@@ -55,6 +60,7 @@ class Conductor:
                 "max_concurrent_clean": 1000,
             },
             "deploy": {"listen": f"{host}:8089"},
+            "nova": {},
             "agent": {"require_tls": False, "deploy_logs_collect": "never"},
         }
         folder.mkdir()

@@ -28,6 +28,11 @@ class Work:
     rescues: bool = False
     creates_raid: bool = False
     is_waived: bool = False
+    # Whether it changes the lessee.
+    is_edit: bool = False
+    # Whether baton may erase the disks between two holders, and whether they have the instance of another project.
+    may_hand_over: bool = False
+    meets_other_instance: bool = False
 
     preview: str = ""
     error: str | None = None
@@ -70,6 +75,8 @@ class Judge:
         self.before: dict[Data, Volume] = {}
         self.arrays_before: list[Array] = []
         self.partitioned: set[Disk] = set()
+        # The provision state after the last work.
+        self.state = ""
 
     def violate(self, rule: str, details: str = "") -> None:
         self.violations.append((rule, details))
@@ -107,6 +114,7 @@ class Judge:
         if written:
             self.system, self.has_deployed, self.hinted_at_deployment = written, True, self.hinted
             self.seen, self.new = {disk for disk in self.storage.disks if disk.is_local} - self.skipped, set()
+        self.state = work.node["provision_state"]
         self.has_had_instance |= self.system is not None
         self.mirror = next((one for one in self.storage.arrays() if one.maker == "agent"), None)
         if self.mirror and self.mirror not in self.arrays_before:
@@ -130,8 +138,10 @@ class Judge:
 
     def has_other_root_array(self) -> bool:
         """Whether the system is on an array that baton has not made, or may be for all that baton knows."""
-        if self.has_deployed:
-            return self.system in self.arrays_before and self.system is not self.mirror
+        if self.has_deployed and self.system in self.arrays_before and self.system is not self.mirror:
+            return True
+        if self.has_deployed and self.state == "active":
+            return False
         devices = [one for one in [*self.storage.disks, *self.arrays_before] if one.size >= 4 * GIB]
         return not self.hinted and isinstance(min(devices, key=lambda one: one.size, default=None), Array)
 
@@ -204,7 +214,7 @@ class Judge:
             allowed = own if len(own) == self.mirror_width else own | self.replacements | set(self.target)
             if width > self.mirror_width or not now.disks() <= allowed:
                 self.violate("kept: the root mirror has returned on other disks", f"{self.mirror.label}, {now.label}")
-        elif not work.erases:
+        elif not work.erases and not (work.may_hand_over and len(self.mirror.members) < self.mirror_width):
             self.violate("kept: a cleaning has cost the machine its root mirror", self.mirror.label)
         elif len(self.mirror.members) < self.mirror_width:
             self.excuse("an erasure cannot create a mirror again that has lost a member")
@@ -317,6 +327,9 @@ class Judge:
         chooses = work.writes_image and not self.recorded(work)
         reasons = {
             "the erasure was waived": work.is_waived,
+            "the disks have the instance of another holder": work.meets_other_instance
+            and work.reinstalls
+            and self.cleaning != "none",
             "a local disk is missing at an erasure": work.erases and bool(self.missing),
             "an erasure fails for an array that stays beside a kept disk": work.erases
             and bool(self.kept() and self.own_arrays()),

@@ -9,6 +9,7 @@ from typing import Any
 
 from conductor import CHECKSUM, CLEANINGS, IMAGE, Conductor
 from disk_judge import Judge, Work, labels
+from holders import Holders
 from ramdisk import Code
 from server import BMC_PORT, SYSTEM, Server
 from storage import GIB, Array, Data, Disk, Storage, Volume
@@ -51,7 +52,7 @@ class Node:
 
     async def rest(self) -> None:
         fields = "provision_state,target_provision_state,target_power_state,reservation,last_error,raid_config"
-        fields += ",properties"
+        fields += ",properties,provision_updated_at"
         pause = 0.05
         while True:
             self.record = node = await self.send("GET", f"nodes/{self.name}?fields={fields}")
@@ -82,6 +83,18 @@ class Node:
         has_failed = self.state != goal or (verb != "manage" and self.record["last_error"])
         return str(self.record["last_error"]) if has_failed else None
 
+    async def lend(self, project: str | None, work: Work) -> None:
+        """Waits for the erasure if the command announces one."""
+        before = self.record["provision_updated_at"]
+        patch = [{"op": "add", "path": "/lessee", "value": project}]
+        lines = await self.conductor.bulk("edit", {"select": self.name, "edit": {"patch": patch}})
+        assert lines[-1].get("done"), lines
+        work.releases = "its disks are overwritten" in str(lines)
+        await self.rest()
+        while work.releases and self.record["provision_updated_at"] == before:
+            await asyncio.sleep(0.1)
+            await self.rest()
+
     async def power(self, target: str) -> None:
         await self.send("PUT", f"nodes/{self.name}/states/power", {"target": f"power {target}"})
         await self.rest()
@@ -109,11 +122,14 @@ class Life:
         self.rng, self.storage, self.made = random.Random(seed), Storage([]), 0
         self.trace: list[str] = []
         self.judge = Judge(self.storage, conductor.cleaning, tally)
+        self.holders = Holders(self.judge)
         self.server = Server(2 * number, conductor.boot_url, self.storage, self.rng.choice(agents), self.detail)
         self.node = Node(conductor, f"seed{seed}", self.server)
         self.neighbour: Node | None = None
         self.transport = self.rng.choice(["sata", "sata", "nvme", "sas"])
         self.wants_mirror = False
+        # The disks that have died, unless another one was attached since.
+        self.dead: list[Disk] = []
         # Of the last request.
         self.has_failed = self.was_erasure = False
 
@@ -164,6 +180,7 @@ class Life:
     def attach(self, disk: Disk) -> Disk:
         self.storage.disks.append(disk)
         self.judge.new.add(disk)
+        self.dead = []
         self.note(f"{disk.label} is attached: {disk.transport}, {disk.size // GIB} GiB")
         return disk
 
@@ -200,6 +217,8 @@ class Life:
                 self.judge.given_up.add(self.write_files(disk.partition()))
         if kind != "san" and self.chance(0.15):
             await self.share_luns()
+        if self.chance(0.3):
+            await self.lend()
         if self.chance(0.15):
             await self.set_hint()
         if self.chance(0.3):
@@ -242,10 +261,11 @@ class Life:
         pair = [disk for disk in free if disk.is_local and disk is not self.judge.hinted][:2]
         if len(pair) == 2 and self.chance(0.4):
             is_whole = self.chance(0.4)
-            self.write_files(Array("system", [disk if is_whole else disk.partition(disk.size // 2) for disk in pair]))
+            members = [disk if is_whole else disk.partition(disk.size // 2) for disk in pair]
+            self.holders.write(self.write_files(Array("system", list(members))))
         for disk in free:
             if not disk.array and self.chance(0.85):
-                self.write_files(disk.partition(disk.size // 2))
+                self.holders.write(self.write_files(disk.partition(disk.size // 2)))
 
     # What changes between two requests.
 
@@ -263,7 +283,8 @@ class Life:
             self.skip_disks: 1.5,
             self.share_luns: 0.3 * (not self.neighbour and bool(local)),
             self.change_agent: 0.5,
-            self.lend: 0.5,
+            self.lend: 4,
+            self.return_disk: 6 * (bool(self.dead) and self.node.state == "available"),
         }
 
     async def open_case(self) -> None:
@@ -283,7 +304,16 @@ class Life:
     async def lose_disk(self) -> None:
         self.storage.remove(disk := self.pick_local())
         self.judge.missing.add(disk)
+        self.dead.append(disk)
         self.note(f"{disk.label} dies")
+
+    async def return_disk(self) -> None:
+        """Its cable was loose. Its data is left, but no signature."""
+        await self.open_case()
+        (disk := self.dead.pop()).wipe()
+        self.storage.disks.append(disk)
+        self.judge.missing.discard(disk)
+        self.note(f"{disk.label} is back")
 
     async def replace_disk(self) -> None:
         await self.open_case()
@@ -368,15 +398,20 @@ class Life:
         self.server.code = next(one for one in self.agents if one is not self.server.code)
 
     async def lend(self) -> None:
-        await self.node.edit("lessee", project := self.rng.choice(["red", "blue"]))
-        self.note(f"the machine is lent to {project}")
+        project = self.rng.choice([one for one in ("red", "blue", None) if one != self.holders.lessee])
+        work = Work(is_edit=True)
+        self.holders.lessee = project
+        if self.node.state == "active":
+            self.holders.move_instance()
+        await self.perform("baton edit --set lessee", work, self.node.lend(project, work))
+        self.detail(f"the machine is lent to {project}")
 
     async def repair(self) -> None:
         """After a failure, the operator does what the manual says."""
         if self.node.state == "clean failed":
             await self.node.send("DELETE", f"nodes/{self.node.name}/maintenance")
             if await self.node.command("lift", Work(), protection="erasure") is None and self.was_erasure:
-                self.judge.missing, self.judge.seen = set(), set()
+                self.judge.missing, self.judge.seen, self.dead = set(), set(), []
             assert not (error := await self.node.move("manage", "manageable")), error
             self.note("the operator ends the maintenance, lifts any erasure, and makes the node manageable")
         if self.has_failed and self.judge.has_wrong_hint():
@@ -408,6 +443,9 @@ class Life:
         # The names of the disks must not depend on how often earlier work has booted.
         self.server.rng, cuts = random.Random(self.rng.random()), self.server.power_cuts
         self.judge.begin()
+        self.holders.begin(work)
+        if work.releases or work.erases:
+            self.holders.of_nova = None
         work.error = await request
         work.node, work.cut_power = self.node.record, self.server.can_shut_down and self.server.power_cuts > cuts
         self.has_failed, self.was_erasure = bool(work.error), work.erases
@@ -416,6 +454,7 @@ class Life:
         for record in work.records:
             self.detail(f"record: {record['event'].partition(' Options:')[0]}")
         self.detail(f"{self.node.state}: {work.error or 'success'}; the disks have {labels(self.storage.contents())}")
+        self.holders.end(work)
         self.judge.end(work)
         # As in Ironic, the deletion of a RAID removes the hint.
         if work.creates_raid and "root_device" not in work.node["properties"]:
@@ -445,7 +484,7 @@ class Life:
             work.is_waived = True
             self.detail("baton lift erasure")
             await self.conductor.bulk("lift", {"select": self.node.name, "protection": "erasure"})
-            self.judge.seen = set()
+            self.judge.seen, self.dead = set(), []
 
         self.server.before_agent = waive if self.chance(0.08) else None
         await self.perform("baton release --erase", work, self.node.command("erase", work))
@@ -473,6 +512,7 @@ class Life:
             await self.perform("baton adopt", work, self.node.command("adopt", work))
         else:
             await self.perform("API: adopt", work, self.node.move("adopt", "active"))
+        self.holders.move_instance()
         self.use_disks()
         # An adopted system has no record, so the loss of its disk is the hardest case.
         if self.chance(0.7):
@@ -494,6 +534,11 @@ class Life:
         await self.perform("API: deleted", Work(releases=True), self.node.move("deleted", "available"))
 
     async def activate(self) -> None:
+        """Nova names its project, also on a site that has no `[nova]`."""
+        if self.chance(0.5):
+            self.holders.of_nova = self.rng.choice(["red", "green"])
+            await self.node.edit("instance_info/project_id", self.holders.of_nova)
+            self.note(f"Nova claims the machine for {self.holders.of_nova}")
         await self.perform("API: active", Work(writes_image=True), self.node.move("active", "active"))
 
     async def rebuild(self) -> None:

@@ -126,7 +126,6 @@ class Storage:
     def __init__(self, disks: list[Disk]) -> None:
         self.disks = disks
         self.names: dict[Volume, str] = {}
-        self.read_only: set[Disk] = set()
 
     def arrays(self) -> list[Array]:
         """Returns the arrays that a boot would assemble."""
@@ -181,7 +180,7 @@ class Storage:
         for volume, name in names.items():
             parents: list[Any] = [volume.disk] if isinstance(volume, Partition) else getattr(volume, "members", [None])
             superblock = volume.array and ("isw" if volume.array.maker == "firmware" else "linux") + "_raid_member"
-            row = lsblk_row(name, volume) | {"fstype": superblock, "ro": int(volume in self.read_only)}
+            row = lsblk_row(name, volume) | {"fstype": superblock}
             for parent in parents:
                 columns = (row | {"pkname": names.get(parent)}).items()
                 lines.append(" ".join(f'{key.upper()}="{"" if value is None else value}"' for key, value in columns))

@@ -10,7 +10,7 @@ use crate::sections::{
     NeutronSection, SwiftSection,
 };
 use baton_model::corrections::Limit;
-use baton_model::disks::CleaningSteps;
+use baton_model::disks::{CleaningSteps, ERASE_STEP, Separation};
 use baton_model::endpoint::BlockPrefix;
 use baton_model::hardware::{Enabled, Provided, Slot};
 use baton_model::machine::BootMode;
@@ -161,6 +161,7 @@ impl Config {
         let disallowed = &conductor.disallowed_deployment_boot_modes;
         Provided {
             skips_cleaning: !conductor.automated_clean,
+            separation: self.separation(),
             cleaning: match self.cleaning_runbooks() {
                 Some(_) => CleaningSteps::RUNBOOK,
                 None => CleaningSteps::of(
@@ -305,6 +306,20 @@ impl Config {
     #[must_use]
     pub fn external_callback_url(&self) -> Option<Box<str>> {
         self.deploy.external_callback_url.as_deref().map(base_url)
+    }
+
+    /// `baton setup` writes the priority 0 for the operator's own machines. Elsewhere, it is the
+    /// site's choice for all.
+    fn separation(&self) -> Separation {
+        let never_overwrites =
+            self.clean_priorities().get(ERASE_STEP) == Some(&0) && !self.default.site_defaults;
+        if never_overwrites || !self.conductor.erase_between_projects {
+            Separation::Off
+        } else if self.nova.auth_url.is_some() || self.nova.endpoint_override.is_some() {
+            Separation::WithNova
+        } else {
+            Separation::On
+        }
     }
 
     fn clean_priorities(&self) -> BTreeMap<Box<str>, u32> {

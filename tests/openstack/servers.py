@@ -317,6 +317,30 @@ def deleted_while_it_is_deployed(cloud: Cloud) -> None:
     cloud.delete(server)
 
 
+def erased_for_the_next_tenant(cloud: Cloud) -> None:
+    def steps() -> list[str]:
+        return re.findall(r'"step-finished", "step": "(\w+)"', json.dumps(simulator("/activity?after=0")))
+
+    project = cloud.stack.add_project("next", "tenant")
+    network, image = cloud.network("next", 600, project_id=project), upload(cloud.api, "public", visibility="public")
+    server = cloud.create("former", "neutron", "--image=disk", "--network=home")
+    cloud.reaches(server, "ACTIVE")
+    cloud.machines.update_node(cloud.node, is_automated_clean_enabled=True)
+    begun = len(steps())
+    cloud.delete(server)
+    erased = steps()[begun:]
+    assert "erase_devices" in erased, erased
+
+    eventually("a free machine", cloud.candidates)
+    nova = cloud.stack.connect("tenant", "next").compute
+    flavor = nova.find_flavor("machine")
+    server = nova.create_server(name="next", image_id=image.id, flavor_id=flavor.id, networks=[{"uuid": network.id}])
+    cloud.reaches(server, "ACTIVE")
+    assert steps()[begun:] == [*erased, "write_image"], steps()
+    cloud.machines.update_node(cloud.node, is_automated_clean_enabled=False)
+    cloud.delete(server)
+
+
 class Member:
     """A member of a second project, who owns the node and has one of everything."""
 
@@ -412,6 +436,7 @@ SCENARIOS = (
     on_a_trunk,
     from_a_volume,
     deleted_while_it_is_deployed,
+    erased_for_the_next_tenant,
     between_two_projects,
 )
 

@@ -206,7 +206,7 @@ fn a_new_site_needs_a_login_and_serves_the_real_client() {
         "{printed}"
     );
     for text in [
-        "does not overwrite data",
+        "overwrites the disks between projects",
         "Secure Boot",
         "baton run --config",
         "baton enroll",

@@ -76,11 +76,29 @@ fn an_erasure_leaves_no_data_in_or_beside_a_software_raid() {
         assert_eq!(disk.arrays, ["former"]);
     }
 
-    let printed = succeeds(
-        Command::new(BATON)
-            .args(["release", "vm", "--erase", "--yes", "--config"])
-            .arg(lab.dir.path().join("baton.toml")),
+    let erase = || {
+        succeeds(
+            Command::new(BATON)
+                .args(["release", "vm", "--erase", "--yes", "--config"])
+                .arg(lab.dir.path().join("baton.toml")),
+        )
+    };
+    // Only the real `lsblk` shows that the array is on the skipped disk.
+    let (path, filled) = (
+        "/properties/skip_block_devices",
+        disks()[1].bytes_of_pattern,
     );
+    let skip = json!([{"op": "add", "path": path, "value": [{"serial": SECOND}]}]);
+    send("PATCH", "/v1/nodes/vm", skip);
+    let printed = erase();
+    assert_eq!(disks()[1].bytes_of_pattern, filled, "{printed}");
+    send(
+        "PATCH",
+        "/v1/nodes/vm",
+        json!([{"op": "remove", "path": path}]),
+    );
+
+    let printed = erase();
     for disk in disks() {
         assert_eq!(disk.bytes_of_pattern, 0, "{printed}");
         assert_eq!(disk.arrays, ["planned"], "{printed}");

@@ -32,7 +32,8 @@ fn a_real_nova_creates_uses_and_deletes_servers() {
     // `baton dev` has enrolled the machine without authentication and with a simulated Nova. Now
     // reconfigure the conductors for the real services.
     let sections = format!(
-        "[neutron]\nprovisioning_network = \"deploy\"\n[keystone_authtoken]\nauth_url = \"{keystone}\"\n\
+        "[neutron]\nprovisioning_network = \"deploy\"\ncleaning_network = \"deploy\"\n\
+         [keystone_authtoken]\nauth_url = \"{keystone}\"\n\
          [nova]\nauth_type = \"password\"\nauth_url = \"{keystone}\"\n\
          username = \"baton\"\npassword = \"s3cret\"\nproject_name = \"service\"\nregion_name = \"one\"\n\
          user_domain_name = \"Default\"\nproject_domain_name = \"Default\"\n"
@@ -44,9 +45,16 @@ fn a_real_nova_creates_uses_and_deletes_servers() {
         let text = text.replace("[conductor]\n", "[conductor]\npower_corrections_max = 0\n");
         assert!(text.contains("read_back_after = 2\n"));
         let text = text.replace("read_back_after = 2\n", "");
+        // As after `baton setup`, cleaning overwrites the disks only between projects.
+        assert!(text.contains("[deploy]\n"));
+        let cleaning = "[deploy]\nerase_devices_priority = 0\nfast_track = false\n";
+        let text = text.replace("[deploy]\n", cleaning);
         std::fs::write(dev.config(conductor), text).expect("writable");
     }
-    dev.join_cloud("auth_strategy = \"keystone\"", &sections);
+    dev.join_cloud(
+        "auth_strategy = \"keystone\"\nsite_defaults = true",
+        &sections,
+    );
     let mut input = cloud.stdin.take().expect("piped");
     writeln!(input).expect("it reads");
     let has_passed = cloud.wait().expect("it ends").success();

@@ -2,19 +2,9 @@
 //! real Nova shows that. The search for such sequences is in `tests/openstack/power`.
 
 use crate::support::namespace::Namespace;
-use std::path::Path;
 
 fn search(arguments: &[&str]) {
-    let namespace = Namespace::new();
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let status = namespace
-        .command(root.join(".venv/bin/python"))
-        .arg("-B")
-        .arg(root.join("tests/openstack/power/search.py"))
-        .arg(env!("CARGO_BIN_EXE_baton"))
-        .args(arguments)
-        .status();
-    assert!(status.expect("run `scripts/setup`").success());
+    Namespace::new().run_search("tests/openstack/power/search.py", arguments);
 }
 
 #[test]

@@ -2,19 +2,9 @@
 //! nothing. The search for such lives is in `chaos-tests/disks`.
 
 use crate::support::namespace::Namespace;
-use std::path::Path;
 
 fn search(arguments: &[&str]) {
-    let namespace = Namespace::new();
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let status = namespace
-        .command(root.join(".venv/bin/python"))
-        .arg("-B")
-        .arg(root.join("chaos-tests/disks/lives.py"))
-        .arg(env!("CARGO_BIN_EXE_baton"))
-        .args(arguments)
-        .status();
-    assert!(status.expect("run `scripts/setup`").success());
+    Namespace::new().run_search("chaos-tests/disks/lives.py", arguments);
 }
 
 #[test]

@@ -47,6 +47,19 @@ impl Namespace {
         command
     }
 
+    /// Runs a search that is written in Python with this build, and requires that it finds nothing.
+    pub(crate) fn run_search(&self, script: &str, arguments: &[&str]) {
+        let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
+        let status = self
+            .command(root.join(".venv/bin/python"))
+            .arg("-B")
+            .arg(root.join(script))
+            .arg(env!("CARGO_BIN_EXE_baton"))
+            .args(arguments)
+            .status();
+        assert!(status.expect("run `scripts/setup`").success());
+    }
+
     /// Runs `ip` once for each line.
     pub(crate) fn ip(&self, lines: &[&str]) {
         for line in lines {

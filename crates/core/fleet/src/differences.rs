@@ -4,6 +4,7 @@
 use crate::backend::Request;
 use baton_model::authority::lost_at_handover;
 use baton_model::driver::passwords;
+use baton_model::hardware::Provided;
 use baton_model::inspection_rules::node_fields;
 use baton_model::mask::{Audience, MASK, mask};
 use baton_model::nic;
@@ -18,7 +19,12 @@ use std::collections::BTreeSet;
 const VALUE_CHARS_MAX: usize = 200;
 
 /// Returns a line such as `rack: "r1" -> "r2"` for each value that the request changes.
-pub(crate) fn of(state: &ClusterState, node: &NodeRecord, request: &Request) -> Vec<String> {
+pub(crate) fn of(
+    state: &ClusterState,
+    node: &NodeRecord,
+    request: &Request,
+    provided: Provided,
+) -> Vec<String> {
     let mut old = Value::Object(node_fields(node));
     old["rack"] = json!(node.rack());
     old["chassis_uuid"] = json!(node.chassis_uuid.map(|id| id.to_string()));
@@ -69,6 +75,7 @@ pub(crate) fn of(state: &ClusterState, node: &NodeRecord, request: &Request) -> 
         lines.extend(side_effects(
             node,
             patch.as_array().map_or(&[], Vec::as_slice),
+            provided,
         ));
     }
     if matches!(request, Request::ChangeDriver(_)) {
@@ -77,8 +84,9 @@ pub(crate) fn of(state: &ClusterState, node: &NodeRecord, request: &Request) -> 
     lines
 }
 
-/// Returns a line for each value that a patch removes without naming it.
-fn side_effects(node: &NodeRecord, patch: &[Value]) -> Vec<String> {
+/// Returns a line for each value that a patch removes without naming it, and for an erasure that
+/// it starts.
+fn side_effects(node: &NodeRecord, patch: &[Value], provided: Provided) -> Vec<String> {
     let stored = node.driver_info.to_map();
     let (mut info, mut set) = (stored.clone(), BTreeSet::new());
     let (mut owner, mut lessee) = (node.owner.as_deref(), node.lessee.as_deref());
@@ -120,7 +128,18 @@ fn side_effects(node: &NodeRecord, patch: &[Value]) -> Vec<String> {
             one_line(&path, VALUE_CHARS_MAX)
         )
     });
-    removed.chain(lost).collect()
+    let mut changed = node.clone();
+    (changed.owner, changed.lessee) = (owner.map(Into::into), lessee.map(Into::into));
+    let is_reassigned = (&changed.owner, &changed.lessee) != (&node.owner, &node.lessee);
+    let holder = provided
+        .erases_after_edit(&changed)
+        .filter(|_| is_reassigned);
+    let erasure = holder.map(|holder| {
+        format!(
+            "its disks are overwritten, which can take hours, because they have data of {holder}"
+        )
+    });
+    removed.chain(lost).chain(erasure).collect()
 }
 
 /// Returns the fields of a port, including the defaults that are not stored.
@@ -174,7 +193,7 @@ mod tests {
             let add =
                 |key| json!({"op": "add", "path": format!("/driver_info/{key}"), "value": "7"});
             let request = Request::Patch(keys.iter().map(add).collect());
-            let lines = of(&crate::empty_state(), &node, &request).join("; ");
+            let lines = of(&crate::empty_state(), &node, &request, Provided::default()).join("; ");
             assert_eq!(
                 lines.contains("ipmi_password is removed"),
                 is_removed,
@@ -197,7 +216,12 @@ mod tests {
             {"op": "add", "path": "/driver", "value": "ipmi"},
         ]);
         assert_eq!(
-            of(&crate::empty_state(), &node, &Request::Patch(patch)),
+            of(
+                &crate::empty_state(),
+                &node,
+                &Request::Patch(patch),
+                Provided::default()
+            ),
             [
                 r#"driver_info/ipmi_password: "******" -> "******""#,
                 r#"driver_info/ipmi_pasword: none -> "******""#,

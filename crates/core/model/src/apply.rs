@@ -611,6 +611,7 @@ impl Entry<'_> {
                 }
             }
             NodeChange::KnownVolumes(wwns) => record.edit_disks(|disks| disks.volumes = wwns),
+            NodeChange::Handover(handover) => record.begin_handover(handover),
             NodeChange::RemoteDisks(remote) => record.set_remote_disks(remote),
             NodeChange::Erased(erasure) => record.store_erasure(*erasure, self.at),
             NodeChange::RanAfterReboot(reboot) => {
@@ -799,6 +800,9 @@ impl Entry<'_> {
             if self.state.has(Feature::DiskPlans) {
                 record.follow_instances(old);
                 record.follow_known_disks(old);
+            }
+            if self.state.has(Feature::Holders) {
+                record.follow_holders(old);
             }
             protections::update_hold(old, &mut record);
             protections::forget_identity(self.state, old, &mut record);

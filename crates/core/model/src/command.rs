@@ -554,6 +554,9 @@ pub enum NodeChange {
     /// Set the WWNs of the volumes of the machine's controller.
     #[serde(serialize_with = "Since::<9>::variant")]
     KnownVolumes(Box<[Box<str>]>),
+    /// Begin the erasure of a former holder's data.
+    #[serde(serialize_with = "Since::<9>::variant")]
+    Handover(crate::disks::Handover),
 }
 
 impl NodeChange {

@@ -200,6 +200,8 @@ features! {
         /// Each cleaning that overwrites takes software RAID apart. An older conductor could drop
         /// the step that creates it again.
         RaidMembers,
+        /// A node stores whose data its disks hold, and they are erased between projects.
+        Holders,
     }
 }
 

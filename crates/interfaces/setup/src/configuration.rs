@@ -118,8 +118,8 @@ require_login = true
 
 [deploy]
 listen = "{address}:{deploy}"
-# Cleaning removes only partition tables and file systems. Remove this line before machines go from
-# one tenant to another: cleaning then overwrites all disks, which can take hours.
+# Cleaning removes only partition tables and file systems, unless a project is involved. Without
+# this line, each cleaning overwrites all disks, which can take hours.
 erase_devices_priority = 0
 {more}
 [inspector]

@@ -30,6 +30,7 @@ pub use services::is_dnsmasq_stopped;
 use anyhow::{Context as _, ensure};
 use baton_cluster::identity::LEFT_FILE;
 use baton_config::{Config, Proxy};
+use baton_model::disks::Separation;
 use baton_model::env::Clock;
 use baton_model::node::architecture::{self, ARM64, X86_64};
 use baton_provision::boot::Loaders;
@@ -475,7 +476,7 @@ fn summary(
     [boot, backups]: [&str; 2],
     start: &[String],
 ) -> anyhow::Result<String> {
-    let (file, clouds) = (layout.config(), layout.clouds());
+    let clouds = layout.clouds();
     let dashboard = match config.admin.on_api_port {
         true => format!("{}/dashboard", site.api_url()),
         false => format!("http://{}, on this host only", config.admin.listen),
@@ -501,12 +502,8 @@ fn summary(
     if config.conductor.bootloader.is_none() {
         text += &format!("Secure Boot   {}\n", secure_boot());
     }
-    if config.deploy.erase_devices_priority == Some(0) {
-        text += &format!(
-            "cleaning      removes partition tables and file systems, and does not overwrite data\n\
-             \x20             (to overwrite, remove `erase_devices_priority` from {})\n",
-            file.display()
-        );
+    if config.provided().separation != Separation::Off && !config.provided().cleaning.overwrites() {
+        text += "cleaning      overwrites the disks between projects, and otherwise removes only their tables\n";
     }
     if !start.is_empty() {
         text += &format!(

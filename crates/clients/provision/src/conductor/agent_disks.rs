@@ -8,6 +8,7 @@ use baton_model::disks;
 use baton_model::json::Json;
 use baton_model::level::Feature;
 use baton_model::machine::{Flow, Inventory};
+use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::name_of;
 use serde_json::Value;
 
@@ -37,10 +38,12 @@ fn current_logs(commands: &[CommandReport]) -> Option<&CommandReport> {
 }
 
 impl Inner {
-    /// Returns the parts of an inventory that decisions about disks need. Only a machine with an
-    /// array is asked for its logs, which takes seconds, and no error fails the work.
+    /// Returns the parts of an inventory that decisions about disks need. The logs take seconds,
+    /// so they are read only for an array, or for a disk that an erasure may pass. No error fails
+    /// the work.
     pub(super) async fn disks_of(
         &self,
+        node: &NodeRecord,
         found: &Inventory,
         agent: &Agent,
         commands: &[CommandReport],
@@ -49,11 +52,13 @@ impl Inner {
         parts.retain(|key, _| ["disks", "system_vendor"].contains(&key.as_str()));
         let mut inventory = Value::Object(parts);
         let has_array = disks::arrays(&inventory).next().is_some();
-        if has_array && self.records.state.read().has(Feature::DiskPlans) {
+        let may_pass_disk =
+            node.holders().handover.is_some() || !node.holders().unerased.is_empty();
+        if (has_array || may_pass_disk) && self.records.state.read().has(Feature::DiskPlans) {
             match self.lsblk(agent, commands).await {
                 Ok(lsblk) => disks::add_lsblk(&mut inventory, &lsblk),
                 Err(error) => {
-                    tracing::warn!(node = %agent.node, error, "could not ask the deploy agent for the members of its arrays");
+                    tracing::warn!(node = %agent.node, error, "could not ask the deploy agent for its block devices");
                 }
             }
         }

@@ -83,7 +83,11 @@ impl Inner {
             None => (self.client.run(agent, &Command::GetHardwareInfo).await?).inventory(),
         };
         Ok(match found {
-            Some(found) => self.disks_of(&found, agent, commands).await.to_map().into(),
+            Some(found) => self
+                .disks_of(node, &found, agent, commands)
+                .await
+                .to_map()
+                .into(),
             None => Value::Null,
         })
     }

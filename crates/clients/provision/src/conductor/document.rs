@@ -11,6 +11,7 @@ use baton_model::json::Json;
 use baton_model::mask::{self, Audience};
 use baton_model::node::record::NodeRecord;
 use serde_json::{Map, Value, json};
+use std::borrow::Cow;
 
 /// Fields that baton stores without interpreting them.
 const KEPT: [&str; 8] = [
@@ -28,7 +29,7 @@ const KEPT: [&str; 8] = [
 pub(super) fn of(node: &NodeRecord, deploy: &DeploySection) -> Json {
     let masked = |json: &Json| mask::masked(json, Audience::Automation);
     let mut internal = masked(&node.driver_internal_info);
-    for (key, value) in erasing(deploy) {
+    for (key, value) in erasing(&erase_options(node, deploy)) {
         internal[key] = value;
     }
     let fields = json!({
@@ -93,6 +94,21 @@ pub(super) fn of(node: &NodeRecord, deploy: &DeploySection) -> Json {
         all.insert(name.to_owned(), kept.unwrap_or_else(empty));
     }
     Json::from_map(&all)
+}
+
+/// Returns the options of the node's erasure. One that baton has added to a site's cleaning must
+/// not fail for a disk with which that cleaning succeeds.
+pub(super) fn erase_options<'a>(
+    node: &NodeRecord,
+    deploy: &'a DeploySection,
+) -> Cow<'a, DeploySection> {
+    let mut options = Cow::Borrowed(deploy);
+    if node.holders().handover.is_some_and(|one| one.is_added) {
+        let lenient = options.to_mut();
+        lenient.continue_if_disk_secure_erase_fails = true;
+        lenient.erase_skip_read_only = true;
+    }
+    options
 }
 
 /// Returns the disk erase options, which the agent reads from `driver_internal_info`

@@ -2,12 +2,12 @@
 
 use super::Inner;
 use super::agent_disks::last_command;
+use super::document::erase_options;
 use crate::agent::{Agent, Command, CommandFailure, CommandReport, NodeDocument};
 use baton_model::disks::{self, AgentErasure, ERASE_STEP};
 use baton_model::json::Json;
 use baton_model::machine::{CallResponse, ProvisionError};
 use baton_model::nic::stored_inventory;
-use baton_model::node::protection::ProtectionKind;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{IN_BAND, RAID_TARGET, name_of};
 use baton_model::text::one_line;
@@ -85,19 +85,19 @@ impl Inner {
             None => self.client.run(agent, &Command::GetHardwareInfo).await,
         };
         let found = match report.map_err(ProvisionError::from) {
-            // The call is retried, because an owed erasure has to count the disks.
-            Err(error) if !error.is_final && node.is_protected_by(ProtectionKind::Erasure) => {
+            // The call is retried, because a requested erasure has to count the disks.
+            Err(error) if !error.is_final && node.owes_strict_erasure() => {
                 return Err(error);
             }
             report => report.ok().and_then(|report| report.inventory()),
         };
         let inventory = match found {
-            Some(found) => self.disks_of(&found, agent, commands).await,
+            Some(found) => self.disks_of(node, &found, agent, commands).await,
             None => Json::EMPTY,
         };
         let inspected = stored_inventory(&self.records.state.copy(), node.id).unwrap_or_default();
         let names = result["clean_result"].as_object();
-        let deploy = &self.records.options.deploy;
+        let deploy = erase_options(node, &self.records.options.deploy);
         let options = json!({
             "enable_ata_secure_erase": deploy.enable_ata_secure_erase,
             "enable_nvme_secure_erase": deploy.enable_nvme_secure_erase,

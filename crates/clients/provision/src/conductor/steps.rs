@@ -20,6 +20,7 @@ use baton_model::nic;
 use baton_model::node::boot::{manager, wanted_mode};
 use baton_model::node::ramdisk::BootMethod;
 use baton_model::node::record::NodeRecord;
+use baton_model::node::steps::flow_in_agent;
 use baton_model::node::steps::{Progress, name, name_of};
 use baton_model::node::system;
 use serde_json::Value;
@@ -239,7 +240,7 @@ impl Inner {
             self.check_machine(node, found).await?;
         }
         let inventory = match &found {
-            Some(found) => self.disks_of(found, &agent, &[]).await,
+            Some(found) => self.disks_of(node, found, &agent, &[]).await,
             None => Json::EMPTY,
         };
         let remote_disks = self.remote_disks(node, &inventory).await;
@@ -287,6 +288,7 @@ impl Inner {
         let agent = agent(node)?;
         let commands = self.client.commands(&agent).await?;
         let name = name_of(&step);
+        let kind = flow_in_agent(node, flow, &step.to_map().into());
         let is_running =
             || CallResponse::Running(format!("the deploy agent to finish {name}").into());
         let report = match StepDecision::of(&commands, number, &name) {
@@ -319,7 +321,7 @@ impl Inner {
                     {
                         with_arguments(&step, &self.install_arguments(node, is_last).await?)
                     }
-                    _ if flow == Flow::Deploy => {
+                    _ if kind == Flow::Deploy => {
                         add_config_drive(&mut document, node)
                             .map_err(|error| ProvisionError::permanent(error.to_string()))?;
                         step
@@ -330,7 +332,7 @@ impl Inner {
                     }
                 };
                 let command = Command::ExecuteStep {
-                    kind: flow,
+                    kind,
                     step,
                     version,
                     document,
@@ -350,7 +352,7 @@ impl Inner {
         match &report.state {
             CommandState::Running => Ok(is_running()),
             CommandState::Succeeded(result) => {
-                let has_erased = (flow, &*name) == (Flow::Clean, ERASE_STEP);
+                let has_erased = (kind, &*name) == (Flow::Clean, ERASE_STEP);
                 let has_installed = [WRITE_IMAGE, INSTALL_CONTAINER].contains(&&*name);
                 let done = match has_erased {
                     true => {
@@ -365,7 +367,7 @@ impl Inner {
                 match &*name {
                     "raid.delete_configuration" => Ok(CallResponse::Raid(Json::EMPTY)),
                     "raid.create_configuration" | "raid.apply_configuration" => {
-                        let made = result[format!("{}_result", flow.as_str())].as_object();
+                        let made = result[format!("{}_result", kind.as_str())].as_object();
                         let made = made.filter(|made| !made.is_empty()).ok_or_else(|| {
                             ProvisionError::permanent("the deploy agent has made no RAID volumes; does the node have a target_raid_config?")
                         })?;

@@ -17,6 +17,7 @@ mod check;
 mod clean_up;
 mod correct;
 mod events;
+mod handover;
 mod health;
 mod identity;
 mod lock;

@@ -19,6 +19,7 @@ mod fencing;
 mod flash_guard;
 mod former_medium;
 mod handover;
+mod handover;
 mod hardware_faults;
 mod health;
 mod identity;

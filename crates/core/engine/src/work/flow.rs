@@ -4,7 +4,8 @@
 //! step does.
 
 use super::early_end::aborted;
-use super::steps::{self, AnyStep, Outcome, RamdiskRole, StepResult, StepRun, disk_plan, erasure};
+use super::steps::{self, AnyStep, Outcome, RamdiskRole, StepResult, StepRun};
+use super::steps::{disk_plan, erasure, handover};
 use super::{
     Action, ActionResponse, CommandFailure, LockEntry, Next, NodeView, Remedy, Rules, WorkKind,
     agent, by,
@@ -14,6 +15,7 @@ use baton_model::driver::python::is_truthy;
 use baton_model::hardware::root_device::choice::{hints_in, impossible};
 use baton_model::hardware::{DeployInterface, Slot};
 use baton_model::json::Json;
+use baton_model::level::Feature;
 use baton_model::machine::{
     AgentCall, AgentSteps, BmcCommand, CallResponse, Flow, Network, ProvisionCall,
 };
@@ -85,13 +87,23 @@ impl FlowWork {
     fn automated_cleaning(&self, view: NodeView<'_>) -> Next {
         let node = view.node;
         let settings = view.context.settings;
+        let has_other_cleaning = !handover::provided(settings, node).separates(node);
+        if has_other_cleaning && node.holders().handover.is_some() {
+            // The operator has switched the erasure off since it has failed.
+            return Next::Save(vec![NodeChange::Edit(NodeEdit::Lift(
+                ProtectionKind::Erasure,
+            ))]);
+        }
         if !node.automated_clean.unwrap_or(settings.automated_clean) {
+            let mut changes = Vec::from_iter(handover::data_left(view, self.flow, &[]));
             if ramdisk::may_still_be_running(node) && !self.leaves_agent(view) {
                 // Begin a flow without steps, so that its end shuts down the ramdisk that an
                 // earlier operation has left running.
-                return Next::Save(Progress::of(node, Flow::Clean).begin(Vec::new()));
+                changes.extend(Progress::of(node, Flow::Clean).begin(Vec::new()));
+                return Next::Save(changes);
             }
-            Next::Done(vec![by(Self::final_verb(node))])
+            changes.push(by(Self::final_verb(node)));
+            Next::Done(changes)
         } else if let Some(runbooks) = &settings.cleaning_runbooks
             && let Some(runbook_steps) = steps::runbook_steps(
                 runbooks,
@@ -107,7 +119,10 @@ impl FlowWork {
             match runbook_steps {
                 Ok(mut steps) => {
                     erasure::drop_repeat(view, &mut steps);
-                    Next::Save(Progress::of(node, Flow::Clean).begin_by_runbook(steps))
+                    let left = handover::data_left(view, self.flow, &steps);
+                    let mut changes = Progress::of(node, Flow::Clean).begin_by_runbook(steps);
+                    changes.extend(left);
+                    Next::Save(changes)
                 }
                 Err(reason) => Next::Fail(reason),
             }
@@ -254,18 +269,48 @@ impl FlowWork {
     /// Merges the steps that the agent has listed into the flow. Fails if a required step is
     /// missing.
     fn on_steps_listed(&self, view: NodeView<'_>, found: &AgentSteps) -> Next {
-        let node = view.node;
-        let mut progress = Progress::of(node, self.flow);
-        let priorities = &view.context.settings.clean_priorities;
-        let mut list = steps::with_offers(node, &progress, self.flow, &found.steps, priorities);
-        let of_disks = match self.flow {
-            Flow::Clean => {
-                list = erasure::with_raid_steps(view, list, found);
-                erasure::count(view, &list, found)
-            }
-            Flow::Deploy => erasure::remember_deployed(view, found),
-            Flow::Service => Vec::new(),
+        let is_first = handover::is_first_list(view.node, self.flow);
+        let begun = match is_first
+            .then(|| handover::due(view, self.flow, found))
+            .transpose()
+        {
+            Ok(begun) => begun.flatten(),
+            Err(reason) => return Next::Fail(reason),
         };
+        let mut node = view.node.clone();
+        if let Some(handover) = begun {
+            node.begin_handover(handover);
+        }
+        let (node, view) = (
+            &node,
+            NodeView {
+                node: &node,
+                ..view
+            },
+        );
+        let mut progress = Progress::of(node, self.flow);
+        let priorities = handover::priorities(view);
+        let mut list = steps::with_offers(node, &progress, self.flow, &found.steps, &priorities);
+        let mut of_disks = Vec::from_iter(begun.map(NodeChange::Handover));
+        match self.flow {
+            Flow::Clean => {
+                list = erasure::with_raid_steps(view, self.flow, list, found);
+                of_disks.extend(erasure::count(view, &list, found));
+            }
+            Flow::Deploy => {
+                if begun.is_some() {
+                    handover::add_to_deployment(&mut list);
+                }
+                if node.holders().handover.is_some() {
+                    list = erasure::with_raid_steps(view, self.flow, list, found);
+                }
+                of_disks.extend(erasure::remember_deployed(view, found));
+            }
+            Flow::Service => {}
+        }
+        if is_first && Feature::Holders.is_in(found.level) {
+            of_disks.extend(handover::data_left(view, self.flow, &list));
+        }
         let of_plan = match disk_plan::fit(node, self.flow, &mut progress, &mut list, found) {
             Ok(changes) => changes,
             Err(reason) => return Next::Fail(reason),
@@ -315,6 +360,9 @@ impl WorkKind for FlowWork {
             Verb::Deploy | Verb::Rebuild => {
                 let mode = rules.provided.check_boot_mode(node);
                 mode.map_err(|text| Refused::new(400, text))?;
+                let holder = rules.provided.check_holder(node, true);
+                let refusal = |cause| format!("Node {} cannot be deployed: {cause}.", node.id);
+                holder.map_err(|cause| Refused::new(400, refusal(cause)))?;
                 let is_live = node.interfaces.deploy == DeployInterface::Ramdisk;
                 // Metal3 sends an empty object in place of a config drive.
                 let drive = arguments.to_map().remove("configdrive");

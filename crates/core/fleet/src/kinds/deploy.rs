@@ -266,10 +266,8 @@ impl Kind for Deploy {
         let request = match verb {
             None => Request::SetInstance(self.patch(node, arrays)),
             Some(verb @ (Verb::Deploy | Verb::Rebuild)) => Request::Provision(verb, plan.arguments),
-            Some(verb)
-                if verb == Verb::Delete || verb == Verb::Provide && node.has_intact_system =>
-            {
-                Request::Provision(verb, plan.cleaning_arguments(&self.wanted))
+            Some(verb @ (Verb::Delete | Verb::Provide)) => {
+                Request::Provision(verb, plan.cleaning_arguments(node, &self.wanted))
             }
             Some(verb) => Request::verb(verb),
         };
@@ -399,7 +397,8 @@ impl Deploy {
         let is_retry = state == State::DeployFailed
             && node.instance_uuid.is_none()
             && self.is_set_in(node)
-            && !has_data;
+            && !has_data
+            && !(overwrites && node.holders().has_run);
         let has_instance = node.has_instance() && !is_retry;
         if has_instance && !overwrites {
             return Err(Failure::skipped(

@@ -6,7 +6,7 @@ use crate::kind::{Failure, Kind, Next, Step, View};
 use crate::retry::Retries;
 use baton_admin_types::EditRequest;
 use baton_model::driver::BmcTarget;
-use baton_model::hardware::bmc_target;
+use baton_model::hardware::{Provided, bmc_target};
 use baton_model::json::Json;
 use baton_model::nic;
 use baton_model::node::keys;
@@ -20,7 +20,7 @@ const OTHER_SECRETS: [&str; 3] = [
     "redfish_vnc_password",
 ];
 
-pub(super) struct Edit<'a>(pub(super) &'a EditRequest);
+pub(super) struct Edit<'a>(pub(super) &'a EditRequest, pub(super) Provided);
 
 pub(super) enum Editing {
     Warn,
@@ -38,7 +38,7 @@ impl Kind for Edit<'_> {
         let (lines, next) = match stage {
             Editing::Warn => (self.warnings(), Editing::Describe),
             Editing::Describe => {
-                let lines = differences::of(view.state, view.node, &self.request(view)?);
+                let lines = differences::of(view.state, view.node, &self.request(view)?, self.1);
                 (lines, Editing::Send)
             }
             Editing::Send => return Ok(Step::Send(self.request(view)?, Editing::End)),

@@ -204,8 +204,9 @@ impl Action {
             Self::Abort => runner.run(node, &abort::Abort).await,
             Self::Adopt => runner.run(node, &adopt::Adopt).await,
             Self::Edit => {
+                let edit = request.edit.as_ref().ok_or("no edit")?;
                 runner
-                    .run(node, &edit::Edit(request.edit.as_ref().ok_or("no edit")?))
+                    .run(node, &edit::Edit(edit, runner.backend.provided()))
                     .await
             }
             Self::Retire => runner.run(node, &Retire::Begin(reason.as_deref())).await,

@@ -45,7 +45,7 @@ impl Release {
     fn check_erased(&self, node: &NodeRecord) -> Result<(), Failure> {
         let is_erased = node.last_erasure().is_some_and(|record| {
             Some(record.at) != self.erased_before
-                && (record.array().is_none() || node.skips_disks())
+                && (record.array().is_none() || node.may_keep_arrays())
         });
         // The deploy interface `fake` has no disks, and leaves no record.
         if !self.overwrites || is_erased || node.interfaces.deploy == DeployInterface::Fake {
@@ -137,7 +137,7 @@ impl Kind for Release {
             return Err(Failure::skipped("it is protected"));
         }
         // The record remembers the erasure, whatever becomes of this operation.
-        if self.overwrites && !is_owed && last == Stage::Nothing {
+        if self.overwrites && !node.owes_strict_erasure() && last == Stage::Nothing {
             if let Request::Provision(verb, _) = request {
                 decide(node, Initiator::Program, Action::Provision(verb)).into_result()?;
             }

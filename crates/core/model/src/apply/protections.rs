@@ -20,6 +20,10 @@ impl Entry<'_> {
             && (record.ignores_leak || record.is_protected_by(Kind::Leak));
         if edit == NodeEdit::Lift(Kind::Erasure) {
             record.edit_disks(|disks| (disks.known, disks.has_run_system) = ([].into(), false));
+            record.waive_handover();
+        } else if matches!(edit, NodeEdit::Protect((Kind::Erasure, _))) {
+            // The erasure is strict from now on.
+            record.edit_disks(|disks| disks.holders.handover = None);
         }
         apply_edit(record, edit);
         record.ignores_leak |= overrules && self.state.has(Feature::LeakChecks);

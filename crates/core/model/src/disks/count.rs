@@ -109,6 +109,8 @@ pub struct Missing {
     pub text: String,
     /// False if changed RAID volumes or `skip_block_devices` can explain the difference.
     pub is_certain: bool,
+    /// Those that are known.
+    pub disks: Vec<Disk>,
 }
 
 /// Returns what an agent's inventory lacks, compared with the `known` disks. A replaced disk is not
@@ -134,6 +136,7 @@ pub fn missing(node: &NodeRecord, known: &[Disk], inventory: &Value) -> Option<M
             text: "the ramdisk has found no disk in the machine, although it has run a system"
                 .to_owned(),
             is_certain: entries(inventory).next().is_none(),
+            disks: Vec::new(),
         });
     }
     // Any new disk can be a volume of the lost ones. Two volumes with one serial number can become
@@ -169,5 +172,6 @@ pub fn missing(node: &NodeRecord, known: &[Disk], inventory: &Value) -> Option<M
         is_certain: new.is_empty()
             && !lost.iter().all(is_volume)
             && !hints.iter().any(may_name_lost),
+        disks: lost,
     })
 }

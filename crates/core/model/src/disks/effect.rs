@@ -1,7 +1,8 @@
 //! What a cleaning or a deployment does to each disk. Every preview prints an [`Effect`].
 
 use super::node::{is_skipped, skip_hints};
-use super::record::{Fate, TEXT_CHARS_MAX};
+use super::record::{Fate, Holder, TEXT_CHARS_MAX};
+use super::separation::Occasion;
 use super::steps::CleaningSteps;
 use crate::hardware::Provided;
 use crate::hardware::root_device::choice::Hints;
@@ -18,6 +19,8 @@ pub struct Effect {
     steps: Option<CleaningSteps>,
     skip_hints: Vec<Hints>,
     writes_image: bool,
+    /// Whose data is in the way of the next holder.
+    foreign: Option<Holder>,
 }
 
 impl Effect {
@@ -26,13 +29,34 @@ impl Effect {
             steps,
             skip_hints: skip_hints(node),
             writes_image: false,
+            foreign: None,
         }
+    }
+
+    /// Adds the erasure that separates two holders.
+    fn on_occasion(mut self, node: &NodeRecord, provided: Provided, occasion: Occasion) -> Self {
+        self.foreign = occasion.foreign_data(node, provided.separation);
+        let overwrites = self.steps.is_some_and(CleaningSteps::overwrites);
+        if self.foreign.is_some() && provided.separates(node) && !overwrites {
+            self.steps = Some(CleaningSteps::all(Fate::Erased, !node.skips_disks()));
+        }
+        self
+    }
+
+    fn of_steps(node: &NodeRecord, provided: Provided) -> Self {
+        Self::new(node, provided.cleans(node).then_some(provided.cleaning))
     }
 
     /// Returns the effect of automated cleaning.
     #[must_use]
     pub fn of_cleaning(node: &NodeRecord, provided: Provided) -> Self {
-        Self::new(node, provided.cleans(node).then_some(provided.cleaning))
+        Self::of_steps(node, provided).on_occasion(node, provided, Occasion::Release)
+    }
+
+    /// Returns the effect of the cleaning in `baton deploy`.
+    #[must_use]
+    pub fn of_redeployment(node: &NodeRecord, provided: Provided) -> Self {
+        Self::of_steps(node, provided).on_occasion(node, provided, Occasion::Redeployment)
     }
 
     /// Returns the effect of `baton release --erase`.
@@ -46,8 +70,10 @@ impl Effect {
     #[must_use]
     pub fn of_deployment(node: &NodeRecord, provided: Provided) -> Self {
         let cleaning = match node.provision_state {
-            ProvisionState::Available => Self::new(node, None),
-            _ => Self::of_cleaning(node, provided),
+            ProvisionState::Available => {
+                Self::new(node, None).on_occasion(node, provided, Occasion::Deployment)
+            }
+            _ => Self::of_redeployment(node, provided),
         };
         Self {
             writes_image: true,
@@ -124,6 +150,14 @@ impl fmt::Display for Effect {
             (None, true) => f.write_str("the image overwrites the root disk; no cleaning runs, so the other disks keep their data"),
             (Some(cleaning), false) => f.write_str(&cleaning),
             (Some(cleaning), true) => write!(f, "the image overwrites the root disk; before that, {cleaning}"),
+        }?;
+        let Some(holder) = &self.foreign else {
+            return Ok(());
+        };
+        match self.steps.is_some_and(CleaningSteps::overwrites) {
+            true if self.skip_hints.is_empty() => write!(f, "; that ends the data of {holder}"),
+            true => write!(f, "; the data of {holder} stays on the skipped disks"),
+            false => write!(f, "; the data of {holder} may stay readable"),
         }
     }
 }

@@ -1,15 +1,20 @@
 //! Makes the record of an erasure, which claims no more than the agent has shown.
 
-use super::count::{Missing, counted, entries, missing};
-use super::lsblk::members;
+use super::count::{Missing, counted, entries, missing, own};
+use super::lsblk::{BlockDevice, members};
 use super::node::{is_skipped, skip_hints};
-use super::record::{AgentErasure, DISKS_MAX, Disk, ErasureRecord, Fate, is_array, text};
+use super::record::{AgentErasure, DISKS_MAX, Disk, ErasureRecord, Fate, Unerased, is_array, text};
 use super::remote::is_kept;
+use super::separation::is_beside_array;
 use super::skipped::skipped_arrays;
 use crate::ids::WallMs;
 use crate::node::protection::ProtectionKind;
 use crate::node::record::NodeRecord;
 use serde_json::{Value, json};
+
+fn is_read_only(entry: &Value) -> bool {
+    BlockDevice::of(entry).is_some_and(|device| device.is_read_only)
+}
 
 impl ErasureRecord {
     /// Returns the record of an erasure, and the disks that it has missed. `has_deleted_raid` is
@@ -54,6 +59,7 @@ impl ErasureRecord {
             // An array that has appeared late can have members that the agent has skipped.
             (Some(false), Some(false)) if is_array(entry) => Fate::Unknown,
             (Some(false), _) | (None, Some(true)) => Fate::Kept,
+            _ if is_read_only(entry) => Fate::Unknown,
             (Some(true), _) if is_array(entry) || !may_be_member(entry) => Fate::Erased,
             _ => Fate::Unknown,
         };
@@ -83,8 +89,9 @@ impl ErasureRecord {
             is_certain: one.is_certain && too_many.is_none(),
             ..one
         });
-        let skips_read_only =
-            found.options.to_map().get("erase_skip_read_only") == Some(&Value::Bool(true));
+        let skips_read_only = found.options.to_map().get("erase_skip_read_only")
+            == Some(&Value::Bool(true))
+            && entries(&inventory).any(|entry| BlockDevice::of(entry).is_none());
         let warnings = [
             missed.as_ref().map(|one| one.text.as_str()),
             too_many.as_deref(),
@@ -93,7 +100,13 @@ impl ErasureRecord {
             skips_read_only
                 .then_some("the agent reports a read-only disk as erased, although it skips it"),
         ];
+        // Only a cluster that stores holders can store these.
+        let unerased = match node.holders().is_empty() {
+            true => Vec::new(),
+            false => found.unerased(node, missed.as_ref()),
+        };
         let record = Self {
+            unerased,
             at: WallMs(0),
             user: None,
             serial,
@@ -115,6 +128,7 @@ impl NodeRecord {
         let is_owed = owed.is_some();
         self.edit_disks(|disks| {
             disks.skips_next_erasure = is_owed;
+            disks.holders.follow_erasure(&erasure);
             let user = holder.or_else(|| disks.requester.clone());
             disks.erasure = Some(ErasureRecord {
                 at,
@@ -140,6 +154,32 @@ impl AgentErasure {
         let (handled, inventory) = (self.handled_disks()?, self.inventory.to_map().into());
         let mut disks = counted(node, &inventory).into_iter();
         disks.find(|disk| !handled.contains(&disk.name))
+    }
+
+    /// Returns the local disks that have kept their data, apart from the skipped ones.
+    fn unerased(&self, node: &NodeRecord, missed: Option<&Missing>) -> Vec<(Disk, Unerased)> {
+        let (inventory, hints) = (Value::Object(self.inventory.to_map()), skip_hints(node));
+        let mut erased = counted(node, &inventory).into_vec();
+        let is_handled = |disk: &Disk| {
+            self.handled_disks()
+                .is_none_or(|all| all.contains(&disk.name))
+        };
+        let late = Vec::from_iter(erased.extract_if(.., |disk| !is_handled(disk)));
+        let lost = missed.filter(|one| one.is_certain).into_iter();
+        let absent = lost
+            .flat_map(|one| one.disks.clone())
+            .chain(late)
+            .map(|disk| {
+                let alike = disk.count_in(&erased);
+                (disk, Unerased::Missing(alike))
+            });
+        let cause = |entry: &Value| match () {
+            () if is_skipped(&hints, entry) != Some(false) => None,
+            () if is_read_only(entry) => Some(Unerased::ReadOnly),
+            () => is_beside_array(entry).then_some(Unerased::BesideArray),
+        };
+        let present = own(&inventory).filter_map(|entry| Some((Disk::of(entry), cause(entry)?)));
+        absent.chain(present).take(DISKS_MAX).collect()
     }
 
     /// Returns the disks that the next erasure has to find, unless those are fewer than before.

@@ -100,7 +100,7 @@ impl NodeRecord {
         }
     }
 
-    fn runs_image(&self) -> bool {
+    pub(super) fn runs_image(&self) -> bool {
         let state = self.provision_state;
         !state.is_vacant() && state != Deleting && Flow::of(state) != Some(Flow::Deploy)
     }
@@ -189,8 +189,6 @@ impl NodeRecord {
                 let before = std::mem::take(&mut disks.known_before);
                 if state != Active {
                     disks.known = before;
-                    // The missing disks can have become one of these volumes.
-                    disks.volumes = Box::default();
                 }
             });
         }
@@ -240,6 +238,13 @@ impl NodeRecord {
         let kept = self.remote_disks().iter().filter(|one| one.kept.is_some());
         let kept = Vec::from_iter(kept.map(RemoteDisk::to_string));
         (!kept.is_empty()).then(|| format!("remote disks are kept: {}", kept.join("; ")))
+    }
+
+    /// Whether an erasure succeeds although an array stays. The preview of a node with
+    /// `skip_block_devices` has said so.
+    #[must_use]
+    pub fn may_keep_arrays(&self) -> bool {
+        self.skips_disks() && self.kept_disks().next().is_none()
     }
 
     /// Whether the node has `skip_block_devices`.

@@ -12,7 +12,7 @@ use super::software_raid::{is_software, may_name, volumes};
 use super::system::{NAME_A_DISK, NoSystemDisk, find_system_disk, rebuild_disk};
 use crate::hardware::DeployInterface;
 use crate::hardware::root_device::choice::{Choice, Hints, choose, matches};
-use crate::machine::Flow;
+use crate::machine::{DISK_BYTES_MIN, Flow};
 use crate::node::record::NodeRecord;
 use crate::node::steps::{Progress, name};
 use serde_json::{Value, json};
@@ -27,7 +27,7 @@ pub const ROOT_VOLUME: &str = "baton_root_volume";
 
 /// The argument of an undeployment or a cleaning after which an image is written, and the key of
 /// `driver_internal_info` that keeps it until the agent has shown its disks. The value is
-/// [`Work::needed_bytes`].
+/// [`Work::needed_bytes`], or `false` if the disks are not compared with the image.
 pub const NEXT_IMAGE: &str = "baton_next_image";
 
 /// The agent adds a partition of this size for the config drive (`partition_utils.py`).
@@ -108,7 +108,7 @@ impl Work {
     }
 }
 
-fn installs(step: &Value) -> bool {
+pub(super) fn installs(step: &Value) -> bool {
     INSTALLING.contains(&name(step).as_str())
 }
 
@@ -185,8 +185,12 @@ impl<'a> DiskPlan<'a> {
             Ok(Some(disk)) => (Choice::Disk(disk), true, too_small(disk, work)),
             Ok(None) if work.target == Target::Nothing => (Choice::Unknown, false, None),
             Ok(None) => {
-                let (image, stop) = choice_of_agent(node, work, inventory);
                 // Without hints, the agent looks its node up again, and forgets what was skipped.
+                let must_name = !skipped.is_empty() && hints(node).is_none();
+                let (image, stop) = match choice_of_agent(node, work, inventory) {
+                    (Choice::Unknown, None) if must_name => certain_choice(node, work, inventory),
+                    chosen => chosen,
+                };
                 (image, !skipped.is_empty(), stop)
             }
             Err(stop) => (Choice::NoDisk, false, Some(stop)),
@@ -277,6 +281,27 @@ fn choice_of_agent<'a>(
         (Choice::NoDisk, _) => work.erases_first.then_some(Stop::NoDisk),
     };
     (choice, stop)
+}
+
+/// Returns the smallest disk that is certainly not skipped, if baton cannot evaluate an entry of
+/// `skip_block_devices` for each disk.
+fn certain_choice<'a>(
+    node: &NodeRecord,
+    work: Work,
+    inventory: &'a Value,
+) -> (Choice<'a>, Option<Stop>) {
+    let skipped = [skip_hints(node), array_hints(node, inventory)].concat();
+    let size = |disk: &&Value| disk["size"].as_u64();
+    let large = || entries(inventory).filter(|disk| size(disk) >= Some(DISK_BYTES_MIN));
+    let is_free = |disk: &&Value| !is_kept(node, disk) && is_skipped(&skipped, disk) == Some(false);
+    if let Some(disk) = large().filter(is_free).min_by_key(size) {
+        return (Choice::Disk(disk), too_small(disk, work));
+    }
+    let kept = large().find(|disk| is_kept(node, disk));
+    (
+        Choice::Unknown,
+        kept.map(|disk| Stop::Remote(Disk::of(disk))),
+    )
 }
 
 /// The disks can change their names and their order until the image is written.

@@ -53,6 +53,11 @@ impl Disk {
         (&self.serial, self.size) == (&other.serial, other.size)
             && (!self.serial.is_empty() || self.model == other.model)
     }
+
+    /// Counts the disks that can be this one.
+    pub(super) fn count_in<'a>(&self, all: impl IntoIterator<Item = &'a Self>) -> usize {
+        all.into_iter().filter(|one| one.is_same(self)).count()
+    }
 }
 
 pub(super) fn is_array(name: &str) -> bool {
@@ -118,6 +123,82 @@ pub struct DiskRecord {
     /// What `known` was, while a deployment runs that has found fewer disks.
     #[serde(with = "crate::level::Since::<9>")]
     pub known_before: Box<[Disk]>,
+    /// Whose data the disks hold.
+    #[serde(with = "crate::level::Since::<9>")]
+    pub holders: Holders,
+}
+
+/// Somebody whose data a machine can hold. Stored in the log: append variants only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Holder {
+    /// The node has no project.
+    Operator,
+    /// Nova's project, else the lessee, else the owner.
+    Project {
+        /// Its name or id.
+        name: Box<str>,
+        /// The lessee or the owner, if that is another project. It can edit Nova's keys, so it
+        /// could otherwise pass for a former holder.
+        assigned: Option<Box<str>>,
+    },
+}
+
+impl fmt::Display for Holder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Operator => f.write_str("the operator"),
+            Self::Project { name, .. } => write!(f, "project {}", one_line(name, TEXT_CHARS_MAX)),
+        }
+    }
+}
+
+/// Whose data the disks of a machine hold (ADR 80).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Holders {
+    /// The holder of the present instance, from the moment that its image is written.
+    pub instance: Option<Holder>,
+    /// Whether that instance has run, so that nobody has given its data up.
+    pub has_run: bool,
+    /// The last holders whose instances have ended since the last erasure.
+    pub former: Vec<Holder>,
+    /// The disks that may have kept a former holder's data.
+    pub unerased: Vec<UnerasedDisk>,
+    /// Whether the owner or the lessee has changed since the node became `available`.
+    pub is_reassigned: bool,
+    /// Set from the start of an erasure that nobody has requested until its end.
+    pub handover: Option<Handover>,
+}
+
+/// An erasure that separates two holders. It passes a missing disk, and an array that stays.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Handover {
+    /// Whether the site's cleaning does not overwrite. The erasure then also overwrites a frozen
+    /// disk, and passes a read-only one.
+    pub is_added: bool,
+}
+
+/// A disk that has kept its holder.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnerasedDisk {
+    /// As it was last seen.
+    pub disk: Disk,
+    /// Why it was not erased.
+    pub cause: Unerased,
+    /// Whose data it has.
+    pub holder: Holder,
+    /// Whether a handover has passed it, which an operator should know.
+    pub is_passed: bool,
+}
+
+/// Why an erasure has not reached a disk. Stored in the log: append variants only.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Unerased {
+    /// The agent has not found it, but this many disks that look the same.
+    Missing(usize),
+    /// It cannot be written.
+    ReadOnly,
+    /// It has a partition beside a member of an array that stays.
+    BesideArray,
 }
 
 /// Whether a machine has run an instance. Stored in the log: append variants only.
@@ -232,6 +313,9 @@ pub struct ErasureRecord {
     pub disks: Vec<(Disk, Fate)>,
     /// Why data may be left.
     pub warnings: Vec<Box<str>>,
+    /// The disks that certainly keep their holder's data.
+    #[serde(with = "crate::level::Since::<9>")]
+    pub unerased: Vec<(Disk, Unerased)>,
 }
 
 impl ErasureRecord {
@@ -271,6 +355,14 @@ impl fmt::Display for ErasureRecord {
             if !disks.is_empty() {
                 write!(f, " {title}: {disks}.")?;
             }
+        }
+        for (disk, cause) in &self.unerased {
+            let cause = match cause {
+                Unerased::Missing(_) => "is missing",
+                Unerased::ReadOnly => "is read-only",
+                Unerased::BesideArray => "has a partition beside a software RAID that stays",
+            };
+            write!(f, " Not erased: {disk}, which {cause}.")?;
         }
         for warning in &self.warnings {
             write!(f, " Warning: {warning}.")?;

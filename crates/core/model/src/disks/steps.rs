@@ -5,6 +5,9 @@
 use super::record::{ERASE_STEP, Fate};
 use std::collections::BTreeMap;
 
+/// The priority that the agent gives [`ERASE_STEP`].
+pub const ERASE_PRIORITY: u32 = 10;
+
 const METADATA_STEP: &str = "deploy.erase_devices_metadata";
 const EXPRESS_STEP: &str = "deploy.erase_devices_express";
 
@@ -55,12 +58,18 @@ impl CleaningSteps {
         }
     }
 
+    /// Whether they overwrite all disks.
+    #[must_use]
+    pub fn overwrites(self) -> bool {
+        self.others == Fate::Erased
+    }
+
     /// Returns those of automated cleaning, if the options set these priorities of steps.
     #[must_use]
     pub fn of(priorities: &BTreeMap<Box<str>, u32>, may_format_nvme: bool) -> Self {
         let priority = |step: &str| match (priorities.get(step), step) {
             (Some(priority), _) => *priority,
-            (None, ERASE_STEP) => 10,
+            (None, ERASE_STEP) => ERASE_PRIORITY,
             (None, METADATA_STEP) => 99,
             (None, _) => 0,
         };

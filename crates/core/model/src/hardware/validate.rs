@@ -47,6 +47,8 @@ pub struct Provided {
     pub skips_cleaning: bool,
     /// What automated cleaning does to the disks.
     pub cleaning: crate::disks::CleaningSteps,
+    /// Whether the disks are erased between projects.
+    pub separation: crate::disks::Separation,
 }
 
 impl Provided {

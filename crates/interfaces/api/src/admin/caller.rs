@@ -29,8 +29,10 @@ use axum::response::IntoResponse as _;
 use baton_fleet::backend::{Backend, Request, Response};
 use baton_fleet::kinds::emergency;
 use baton_model::command::{Command, EditNode, Reply};
+use baton_model::disks::Separation;
 use baton_model::hardware::Provided;
 use baton_model::ids::{NodeId, RequestId, WallMs, parse_uuid};
+use baton_model::level::Feature;
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::power::PowerRequest;
 use baton_model::node::protection::ProtectionKind;
@@ -454,7 +456,11 @@ impl Backend for Caller {
     }
 
     fn provided(&self) -> Provided {
-        self.api.options().provided
+        let mut provided = self.api.options().provided;
+        if !self.admin.ports.state.read().has(Feature::Holders) {
+            provided.separation = Separation::Off;
+        }
+        provided
     }
 
     fn request_id(&self) -> RequestId {

@@ -55,6 +55,8 @@ pub(super) enum NodeProblem<'a> {
     Protected(ProtectionKind),
     /// The protection `erasure` of a node that is `FailedIntact`.
     ErasureNotBegun,
+    /// An erasure between projects has passed a disk.
+    UnerasedDisk,
     Login,
     Fault(&'static str),
     Failed(&'static str),
@@ -134,6 +136,9 @@ pub(super) fn findings<'a>(
             _ => node.provision_updated_at,
         };
         add(kind, since, node.error_cause());
+    }
+    if node.holders().has_passed_disk() {
+        add(NodeProblem::UnerasedDisk, None, None);
     }
     if let Some(health) = bad_health(node) {
         add(NodeProblem::Health(health), Onsets::of(node).health, None);
@@ -226,6 +231,7 @@ impl NodeProblem<'_> {
             }
             Self::Protected(kind) => kind.description().to_owned(),
             Self::ErasureNotBegun => Self::Protected(ProtectionKind::Erasure).description(),
+            Self::UnerasedDisk => "disk that was not erased between projects".to_owned(),
             Self::NoConductor => "machine without a conductor".to_owned(),
             Self::NoRoute(host) => {
                 format!("BMC not reachable from conductor {host}, but from another one")
@@ -261,7 +267,11 @@ impl NodeProblem<'_> {
             Self::NoRoute(_) => "route=broken".to_owned(),
             Self::PreviousPassword => "login=previous".to_owned(),
             Self::OverdueLock => "locked=yes".to_owned(),
-            Self::Silent | Self::SilentSystem | Self::Update | Self::Stale(_) => String::new(),
+            Self::Silent
+            | Self::SilentSystem
+            | Self::UnerasedDisk
+            | Self::Update
+            | Self::Stale(_) => String::new(),
             Self::Login => "login=refused".to_owned(),
             Self::Fault(fault) => format!("fault={}", fault.replace(' ', "-")),
             Self::Failed(state)
@@ -311,6 +321,9 @@ impl NodeProblem<'_> {
             Self::Protected(kind) => kind.remedy(),
             Self::ErasureNotBegun => {
                 "If the system is still needed, run `baton lift erasure NAME` before you adopt it."
+            }
+            Self::UnerasedDisk => {
+                "`baton node NAME` shows the disk in the history. A missing or read-only disk is erased when a cleaning or a new deployment can write to it. Replace it, or run `baton lift erasure NAME` if it is gone or may keep its data."
             }
             Self::NoConductor => "Start a conductor in their conductor group.",
             Self::NoRoute(_) => {

@@ -6,14 +6,14 @@ use baton_model::node::protection::ProtectionKind::Erasure;
 use baton_model::node::ramdisk::Ramdisk;
 use serde_json::json;
 
-const METADATA: &str = "deploy.erase_devices_metadata";
-const ERASE: &str = "deploy.erase_devices";
-const DELETE: &str = "raid.delete_configuration";
-const CREATE: &str = "raid.create_configuration";
+pub(super) const METADATA: &str = "deploy.erase_devices_metadata";
+pub(super) const ERASE: &str = "deploy.erase_devices";
+pub(super) const DELETE: &str = "raid.delete_configuration";
+pub(super) const CREATE: &str = "raid.create_configuration";
 
 impl World {
     /// Returns a machine with two disks that has been deployed. Its BMC has RAID steps too.
-    fn with_disks(edit: impl FnOnce(&mut NodeRecord)) -> Self {
+    pub(super) fn with_disks(edit: impl FnOnce(&mut NodeRecord)) -> Self {
         let mut world = Self::deployable(|node| {
             node.interfaces.raid = "redfish".into();
             edit(node);
@@ -35,7 +35,7 @@ impl World {
 
     /// Runs a verb to its end, and returns the agent's steps. Another conductor takes over at the
     /// given second. `Clean` erases the disks.
-    fn work(&mut self, verb: Verb, takeover: Option<u32>) -> Vec<String> {
+    pub(super) fn work(&mut self, verb: Verb, takeover: Option<u32>) -> Vec<String> {
         let arguments = match verb {
             Verb::Clean => {
                 json!({"clean_steps": [{"interface": "deploy", "step": "erase_devices"}]})
@@ -56,6 +56,10 @@ impl World {
             Ok(NodeResponse::Accepted),
             "{verb:?}"
         );
+        self.run_work(takeover)
+    }
+
+    pub(super) fn run_work(&mut self, takeover: Option<u32>) -> Vec<String> {
         for second in 0..if self.agent.array_lives.is_some() {
             900
         } else {
@@ -75,11 +79,11 @@ impl World {
         std::mem::take(&mut self.agent.done)
     }
 
-    fn owe_erasure(&mut self) {
+    pub(super) fn owe_erasure(&mut self) {
         self.edit(NodeEdit::Protect((Erasure, None)));
     }
 
-    fn rows_with(&self, text: &str) -> usize {
+    pub(super) fn rows_with(&self, text: &str) -> usize {
         self.history()
             .iter()
             .filter(|(_, event)| event.contains(text))
@@ -87,7 +91,7 @@ impl World {
     }
 }
 
-fn software_raid(node: &mut NodeRecord) {
+pub(super) fn software_raid(node: &mut NodeRecord) {
     let volume = json!({"size_gb": "MAX", "raid_level": "1", "controller": "software"});
     node.raid_config = object(json!({"logical_disks": [volume]}));
     node.properties = object(json!({"root_device": {"name": "/dev/md0"}}));

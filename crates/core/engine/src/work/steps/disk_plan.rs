@@ -11,7 +11,6 @@ use baton_model::disks::{
 };
 use baton_model::json::Json;
 use baton_model::machine::{AgentSteps, Flow};
-use baton_model::node::protection::ProtectionKind;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{IN_BAND, Progress, RAID_TARGET, name};
 use serde_json::Value;
@@ -24,6 +23,7 @@ pub(in crate::work) fn note_next_image(
 ) -> Option<NodeChange> {
     let mut info = node.driver_internal_info.to_map();
     match arguments.to_map().remove(NEXT_IMAGE) {
+        Some(Value::Bool(false)) => drop(info.insert(NEXT_IMAGE.to_owned(), false.into())),
         Some(bytes) => drop(info.insert(NEXT_IMAGE.to_owned(), bytes.as_u64().into())),
         None => drop(info.remove(NEXT_IMAGE)?),
     }
@@ -76,6 +76,7 @@ pub(in crate::work) fn fit(
     }
     if let Some(bytes) = progress.info().remove(NEXT_IMAGE)
         && flow == Flow::Clean
+        && bytes != false
     {
         check_next_image(&node, steps, &inventory, bytes.as_u64())?;
     }
@@ -99,7 +100,7 @@ fn check_next_image(
             step[IN_BAND] == true && (name(step) == DELETE_RAID || may_have_arrays(inventory));
         step["interface"] == "raid" && !adds_none
     };
-    if steps.iter().any(changes_volumes) || node.is_protected_by(ProtectionKind::Erasure) {
+    if steps.iter().any(changes_volumes) || node.owes_strict_erasure() {
         return Ok(());
     }
     let work = Work::before_image(needed_bytes);

@@ -13,7 +13,7 @@ use baton_model::machine::{AgentSteps, Flow};
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
-use baton_model::node::steps::{IN_BAND, Progress, RAID_TARGET, name, name_of};
+use baton_model::node::steps::{IN_BAND, Progress, RAID_TARGET, name};
 use serde_json::{Value, json};
 
 /// The key of the steps whose erasure has left data, so that it is repeated in a new boot.
@@ -75,18 +75,19 @@ fn needs_arrays(node: &NodeRecord, inventory: &Value) -> bool {
 
 /// Returns the steps of a cleaning after the agent has listed its own, which it can do more
 /// than once. The agent skips each disk that has a member of a software RAID, so an erasure takes
-/// that RAID apart first, and creates the recorded one again. Only an owed erasure gives up a root
-/// mirror that cannot return.
+/// that RAID apart first, and creates the recorded one again. A root mirror that cannot return
+/// is given up only on request, or if a former holder has data beside it.
 pub(in crate::work) fn with_raid_steps(
     view: NodeView<'_>,
+    flow: Flow,
     mut steps: Vec<Value>,
     found: &AgentSteps,
 ) -> Vec<Value> {
-    let (node, progress) = (view.node, Progress::of(view.node, Flow::Clean));
+    let (node, progress) = (view.node, Progress::of(view.node, flow));
     let at = progress.index().unwrap_or_default().min(steps.len());
     let mut rest = steps.split_off(at);
     rest.retain(|step| !is_added(step));
-    if !progress.is_explicit(node) {
+    if flow == Flow::Clean && !progress.is_explicit(node) {
         drop_repeat(view, &mut rest);
     }
     let Some(erase) = rest.iter().position(|step| name(step) == ERASE_STEP) else {
@@ -98,8 +99,15 @@ pub(in crate::work) fn with_raid_steps(
     };
     let priority = rest[erase].get("priority").cloned();
     let added = |wanted: &str| {
-        let offer = found.steps.iter().find(|offer| name_of(offer) == wanted)?;
-        let mut step = Value::Object(offer.to_map());
+        let mut offers = found
+            .steps
+            .iter()
+            .map(|offer| Value::Object(offer.to_map()));
+        let mut step = match flow {
+            // The agent lists these steps only for a cleaning, and the generic manager has them.
+            Flow::Deploy => json!({"interface": "raid", "step": wanted.split_once('.')?.1}),
+            _ => offers.find(|offer| name(offer) == wanted)?,
+        };
         (step[IN_BAND], step["priority"]) = (true.into(), priority.clone().unwrap_or(json!(0)));
         Some(step)
     };
@@ -124,7 +132,9 @@ pub(in crate::work) fn with_raid_steps(
         step[RAID_TARGET] = json!({"logical_disks": volumes});
         step
     });
-    let is_forced = is_owed(view) || steps.iter().any(is_added);
+    let is_forced = node.owes_strict_erasure()
+        || node.holders().handover.is_some() && disks::has_data_beside_array(&inventory)
+        || steps.iter().any(is_added);
     let is_harmless = Feature::RaidMembers.is_in(found.level)
         && !steps
             .iter()
@@ -181,8 +191,12 @@ pub(in crate::work) fn remember_deployed(
     found: &AgentSteps,
 ) -> Vec<NodeChange> {
     let mut changes = remember(view, &found.inventory);
-    let wwns = disks::volume_wwns(&found.inventory.to_map().into());
-    if Feature::DiskPlans.is_in(found.level) && *wwns != *view.node.known_volumes() {
+    let (node, inventory) = (view.node, Value::Object(found.inventory.to_map()));
+    let wwns = disks::volume_wwns(&inventory);
+    // The missing disks can have become one of these volumes.
+    let has_all = disks::counted(node, &inventory).len() >= node.known_disks().len()
+        && (node.disks.as_ref()).is_none_or(|disks| disks.known_before.is_empty());
+    if Feature::DiskPlans.is_in(found.level) && has_all && *wwns != *node.known_volumes() {
         changes.push(NodeChange::KnownVolumes(wwns));
     }
     changes
@@ -247,10 +261,9 @@ fn repeat(view: NodeView<'_>, progress: Progress) -> Next {
     Next::Save(changes)
 }
 
-/// Returns why an owed erasure has failed, if it has.
+/// Returns why a requested erasure has failed, if it has.
 fn failure(node: &NodeRecord, found: &AgentErasure, record: &ErasureRecord) -> Option<String> {
-    // With `skip_block_devices`, the preview has said that RAID members may keep data.
-    if let Some(array) = record.array().filter(|_| !node.skips_disks()) {
+    if let Some(array) = record.array().filter(|_| !node.may_keep_arrays()) {
         let advice = match node.kept_disks().next() {
             Some(_) => "The agent would write to the remote disks that are kept, so unmap those",
             None => {
@@ -268,10 +281,10 @@ fn failure(node: &NodeRecord, found: &AgentErasure, record: &ErasureRecord) -> O
     ))
 }
 
-/// Ends the step with its record, or repeats it. An owed erasure fails if data may be left.
+/// Ends the step with its record, or repeats it. A requested erasure fails if data may be left.
 pub(super) fn finish(run: StepRun<'_>, found: &AgentErasure) -> StepResult {
     let (view, node) = (run.view, run.view.node);
-    let progress = Progress::of(node, Flow::Clean);
+    let (progress, is_strict) = (Progress::of(node, run.flow), node.owes_strict_erasure());
     let (begun, later) = progress.split();
     let has_deleted_raid = begun
         .iter()
@@ -280,17 +293,17 @@ pub(super) fn finish(run: StepRun<'_>, found: &AgentErasure) -> StepResult {
     let (record, missed) = ErasureRecord::of(node, found, has_deleted_raid);
     let (has_tried, left) = (begun.iter().any(is_added), failure(node, found, &record));
     let is_repeated = begun.iter().any(|step| step[REPEATED] == true);
-    let may_help = has_tried || is_owed(view) && node.kept_disks().next().is_none();
+    let may_help = has_tried || is_strict && node.kept_disks().next().is_none();
     if left.is_some() && may_help && !is_repeated {
         return Ok(Outcome::Pending(repeat(view, progress)));
     }
-    if let Some(missed) = missed.filter(|one| one.is_certain && is_owed(view)) {
+    if let Some(missed) = missed.filter(|one| one.is_certain && is_strict) {
         return Err(format!(
             "{}, so data may be left. Repair the disk or the ramdisk's driver, and release the machine again. If the disk was removed, run `baton lift erasure`",
             missed.text
         ));
     }
-    if let Some(reason) = left.filter(|_| is_owed(view)) {
+    if let Some(reason) = left.filter(|_| is_strict) {
         return Err(reason);
     }
     let has_array = record.array().is_some();

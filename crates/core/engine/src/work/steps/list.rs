@@ -7,7 +7,7 @@ use baton_model::hardware::AGENT;
 use baton_model::json::Json;
 use baton_model::machine::Flow;
 use baton_model::node::record::NodeRecord;
-use baton_model::node::steps::{Progress, name, name_of, string_field};
+use baton_model::node::steps::{Progress, flow_in_agent, name, name_of, string_field};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
@@ -165,6 +165,7 @@ pub(crate) fn unlisted(
     let mut names = steps
         .iter()
         .filter(|step| role(node, flow, step) == RamdiskRole::AgentStep)
+        .filter(|step| flow_in_agent(node, flow, step) == flow)
         .map(name);
     names.find(|name| !offers.contains(name))
 }

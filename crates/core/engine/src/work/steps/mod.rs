@@ -5,6 +5,7 @@ pub(crate) mod catalog;
 pub(super) mod disk_plan;
 mod dry_run;
 pub(super) mod erasure;
+pub(crate) mod handover;
 mod interruption;
 mod job;
 mod list;

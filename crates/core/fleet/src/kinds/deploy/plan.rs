@@ -116,9 +116,15 @@ impl Plan {
 
     /// Returns the arguments of a request whose cleaning erases a system. With them, it first
     /// checks that the image can be written, unless a RAID step decides on its disk.
-    pub(super) fn cleaning_arguments(&self, wanted: &Deployment) -> Map<String, Value> {
-        if wanted.raid && self.disk_with_raid.is_some() {
-            return Map::new();
+    pub(super) fn cleaning_arguments(
+        &self,
+        node: &NodeRecord,
+        wanted: &Deployment,
+    ) -> Map<String, Value> {
+        let has_system = node.has_instance() || node.has_intact_system;
+        if wanted.raid && self.disk_with_raid.is_some() || !has_system {
+            let is_needed = has_system || !node.holders().is_empty();
+            return Map::from_iter(is_needed.then(|| (NEXT_IMAGE.to_owned(), false.into())));
         }
         let bytes = wanted.facts.bytes;
         let needed = bytes.map(|bytes| bytes.saturating_add(CONFIG_DRIVE_BYTES));

@@ -28,7 +28,7 @@ pub(super) enum Arrays {
 
 impl Arrays {
     pub(super) fn after_cleaning(node: &NodeRecord, provided: Provided) -> Self {
-        match Effect::of_cleaning(node, provided).on(&json!({"name": "/dev/md0"})) {
+        match Effect::of_redeployment(node, provided).on(&json!({"name": "/dev/md0"})) {
             Fate::Erased | Fate::Tables => Self::Erased,
             Fate::Kept | Fate::Unknown => Self::Kept,
         }

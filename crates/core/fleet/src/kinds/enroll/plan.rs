@@ -160,7 +160,12 @@ impl Planner {
         let mut values = Vec::new();
         if let Some(node) = self.node(&entry) {
             for edit in edits.clone() {
-                values.extend(differences::of(&self.state.copy(), &node, edit));
+                values.extend(differences::of(
+                    &self.state.copy(),
+                    &node,
+                    edit,
+                    self.provided,
+                ));
             }
         }
         let changes = std::collections::BTreeSet::from_iter(edits.flat_map(changed_fields));

@@ -105,6 +105,17 @@ pub fn forget_ramdisk(node: &NodeRecord) -> Option<NodeChange> {
     Ramdisk::of(node).map(|_| NodeChange::ForgetRamdisk)
 }
 
+/// Returns the flow whose command runs a step in the agent. The erasure in a deployment consists of
+/// clean steps.
+#[must_use]
+pub fn flow_in_agent(node: &NodeRecord, flow: Flow, step: &Value) -> Flow {
+    let erases = name(step) == crate::disks::ERASE_STEP || step[IN_BAND] == true;
+    match erases && node.holders().handover.is_some() {
+        true => Flow::Clean,
+        false => flow,
+    }
+}
+
 /// Returns the change that removes the lessee, if a deployment has set it automatically. `info` is
 /// the node's `driver_internal_info`, which the caller has to store.
 pub fn end_lease(info: &mut Map<String, Value>) -> Option<NodeChange> {

@@ -51,7 +51,9 @@ fn forbids(
             // An undeployment switches the machine off, and its cleaning then waits or fails.
             Kind::Lockout | Kind::Fence => !matches!(verb, Manage | Delete),
             Kind::Leak => !matches!(verb, Manage | Delete | Abort | Adopt),
-            Kind::Erasure => matches!(verb, Provide | Deploy | Rebuild | Adopt),
+            // Automated cleaning goes on with the erasure that it has begun.
+            Kind::Erasure if verb == Provide => node.holders().handover.is_none(),
+            Kind::Erasure => matches!(verb, Deploy | Rebuild | Adopt),
             // A qualification uses these three verbs itself.
             Kind::Qualification => !matches!(verb, Clean | Abort | Manage),
             Kind::Restore => needs_free_machine(action),

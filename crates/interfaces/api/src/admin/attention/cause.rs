@@ -73,6 +73,7 @@ causes! {
         OverdueLock "overdue_lock",
         Held "held",
         Protection "protection",
+        UnerasedDisk "unerased_disk",
         LoginRefused "login_refused",
         PowerFailure "power_failure",
         FailedOperation "failed_operation",
@@ -98,6 +99,7 @@ impl Cause {
             Node::OverdueLock => Self::OverdueLock,
             Node::Held(..) => Self::Held,
             Node::Protected(_) | Node::ErasureNotBegun => Self::Protection,
+            Node::UnerasedDisk => Self::UnerasedDisk,
             Node::Login => Self::LoginRefused,
             Node::Fault(fault) if fault == Fault::Power.as_str() => Self::PowerFailure,
             Node::Fault(_)

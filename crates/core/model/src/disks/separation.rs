@@ -1,0 +1,152 @@
+//! Decides when the disks are erased, so that no project can read another holder's data (ADR 80).
+
+use super::count::{disks, own};
+use super::holder::uses_disks;
+use super::lsblk::BlockDevice;
+use super::node::{is_skipped, skip_hints};
+use super::record::{Disk, Holder, Unerased, UnerasedDisk};
+use super::steps::CleaningSteps;
+use crate::hardware::{DeployInterface, Provided};
+use crate::node::provision::ProvisionState::Available;
+use crate::node::record::NodeRecord;
+use serde_json::Value;
+
+/// Whether a site erases the disks between projects.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Separation {
+    /// It has chosen not to.
+    Off,
+    /// It does.
+    #[default]
+    On,
+    /// Nova can give a free machine to any project, so the operator's data is erased too.
+    WithNova,
+}
+
+/// Where the disks go next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Occasion {
+    /// A cleaning makes the machine free.
+    Release,
+    /// A cleaning prepares it for another image.
+    Redeployment,
+    /// It gets an image.
+    Deployment,
+}
+
+impl Occasion {
+    /// Returns whether the data of a holder is in the way.
+    fn rule(self, node: &NodeRecord, separation: Separation) -> impl Fn(&&Holder) -> bool {
+        let (next, is_rebuild) = match self {
+            Self::Deployment => (Holder::of(node), node.present_holders().has_run),
+            Self::Release | Self::Redeployment => (Holder::of_free(node), false),
+        };
+        let is_for_project = next != Holder::Operator;
+        move |holder| match self {
+            Self::Release => {
+                **holder != Holder::Operator || is_for_project || separation == Separation::WithNova
+            }
+            Self::Redeployment => **holder != next,
+            Self::Deployment => **holder != next && is_for_project && !is_rebuild,
+        }
+    }
+
+    /// Returns a holder whose data is in the way, whether or not the site erases it.
+    #[must_use]
+    pub fn foreign_data(self, node: &NodeRecord, separation: Separation) -> Option<Holder> {
+        let holders = node.present_holders();
+        holders.all().find(self.rule(node, separation)).cloned()
+    }
+
+    /// Like [`Self::foreign_data`], for a disk that an erasure has not reached, and that an agent
+    /// with this `inventory` can erase.
+    #[must_use]
+    pub fn returned_data(
+        self,
+        node: &NodeRecord,
+        separation: Separation,
+        inventory: &Value,
+    ) -> Option<Holder> {
+        let hints = skip_hints(node);
+        let count = |disk: &Disk, if_unknown: bool| {
+            let is_writable = |entry: &&Value| {
+                is_skipped(&hints, entry) == Some(false)
+                    && BlockDevice::of(entry).map_or(if_unknown, |one| !one.is_read_only)
+            };
+            disk.count_in(&Vec::from_iter(
+                own(inventory).filter(is_writable).map(Disk::of),
+            ))
+        };
+        let has_returned = |one: &&UnerasedDisk| match one.cause {
+            Unerased::Missing(alike) => count(&one.disk, true) > alike,
+            Unerased::ReadOnly => count(&one.disk, false) > 0,
+            Unerased::BesideArray => false,
+        };
+        let returned = node.holders().unerased.iter().filter(has_returned);
+        returned
+            .map(|one| &one.holder)
+            .find(self.rule(node, separation))
+            .cloned()
+    }
+}
+
+/// Whether a disk has data that the agent can erase only after it has taken an array apart.
+pub(super) fn is_beside_array(entry: &Value) -> bool {
+    BlockDevice::of(entry).is_some_and(|one| one.is_raid_member && one.has_plain_partition)
+}
+
+/// Whether an agent's inventory has a partition for data beside a member of an array.
+#[must_use]
+pub fn has_data_beside_array(inventory: &Value) -> bool {
+    disks(inventory).any(is_beside_array)
+}
+
+impl Provided {
+    /// Whether the node's disks are erased between projects.
+    #[must_use]
+    pub fn separates(self, node: &NodeRecord) -> bool {
+        self.separation != Separation::Off
+            && self.cleans(node)
+            && self.cleaning != CleaningSteps::RUNBOOK
+            && node.interfaces.deploy != DeployInterface::Fake
+    }
+
+    /// Returns whose data is erased now, because the `available` node has gone to another project.
+    #[must_use]
+    pub fn erases_after_edit(self, node: &NodeRecord) -> Option<&Holder> {
+        let is_free = node.provision_state == Available && !node.has_instance();
+        let next = (is_free && self.separates(node)).then(|| Holder::of_free(node))?;
+        let mut former = node.holders().former.iter().rev();
+        former.find(|holder| next != Holder::Operator && **holder != next)
+    }
+
+    /// Checks that a deployment gives no project the data of another holder. It erases the data
+    /// that was given up, if it `may_erase` and runs the agent.
+    ///
+    /// # Errors
+    /// Whose data is in the way, and how to go on.
+    pub fn check_holder(self, node: &NodeRecord, may_erase: bool) -> Result<(), String> {
+        if !self.separates(node) {
+            return Ok(());
+        }
+        let (holders, next) = (node.present_holders(), Holder::of(node));
+        let is_in_use = holders.has_run && next != Holder::Operator;
+        if let Some(holder) = holders
+            .instance
+            .filter(|holder| is_in_use && *holder != next)
+        {
+            return Err(format!(
+                "its disks have the instance of {holder}, which {next} must not read. Give the node back, or erase that instance with `baton release NAME`"
+            ));
+        }
+        match Occasion::Deployment.foreign_data(node, self.separation) {
+            Some(holder) if !may_erase || !uses_disks(node) => Err(format!(
+                "its disks have data of {holder}, which {next} must not read, and this deployment erases no disk. Run `baton release NAME --erase` first"
+            )),
+            _ => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,188 @@
+//! Tests of whose data the disks hold, and of when it is in the way.
+
+use super::Occasion::{Deployment, Redeployment, Release};
+use super::*;
+use crate::disks::{AgentErasure, ErasureRecord, Handover, add_lsblk, counted};
+use crate::ids::WallMs;
+use crate::json::Json;
+use crate::node::provision::ProvisionState::{
+    self, Active, Cleaning, Deleting, DeployFailed, Deploying,
+};
+use serde_json::json;
+
+fn change(node: &mut NodeRecord, edit: impl FnOnce(&mut NodeRecord)) {
+    let old = node.clone();
+    edit(node);
+    node.follow_holders(&old);
+}
+
+fn enter(node: &mut NodeRecord, states: &[ProvisionState]) {
+    for state in states {
+        change(node, |node| node.provision_state = *state);
+    }
+}
+
+fn lend(node: &mut NodeRecord, lessee: &str) {
+    let lessee = (!lessee.is_empty()).then(|| lessee.into());
+    change(node, |node| node.lessee = lessee);
+}
+
+fn inventory(serials: &str) -> Value {
+    let disk = |serial| json!({"name": format!("/dev/{serial}"), "serial": serial, "size": 9});
+    json!({"disks": Vec::from_iter(serials.chars().map(disk))})
+}
+
+fn know(node: &mut NodeRecord, serials: &str) {
+    let known = counted(node, &inventory(serials));
+    change(node, |node| node.edit_disks(|disks| disks.known = known));
+}
+
+/// Returns a node with the disks `A` and `B`, which runs an instance.
+fn active(lessee: &str) -> NodeRecord {
+    let mut node = NodeRecord::default();
+    node.interfaces.deploy = DeployInterface::Direct;
+    node.provision_state = Available;
+    lend(&mut node, lessee);
+    know(&mut node, "AB");
+    enter(&mut node, &[Deploying, Active]);
+    node
+}
+
+fn released(lessee: &str) -> NodeRecord {
+    let mut node = active(lessee);
+    enter(&mut node, &[Deleting, Cleaning]);
+    node
+}
+
+fn erase(node: &mut NodeRecord, inventory: &Value) {
+    node.begin_handover(Handover { is_added: true });
+    let found = AgentErasure {
+        inventory: Json::from_map(inventory.as_object().unwrap()),
+        ..AgentErasure::default()
+    };
+    let (record, _) = ErasureRecord::of(node, &found, true);
+    change(node, |node| node.store_erasure(record, WallMs(1)));
+}
+
+#[test]
+fn data_is_in_the_way_after_a_project_and_before_another_holder() {
+    use Separation::{On, WithNova};
+    for (former, next, separation, expected) in [
+        ("", "", On, [false, false, false]),
+        ("", "", WithNova, [true, false, false]),
+        ("", "red", On, [true, true, true]),
+        ("red", "red", On, [true, false, false]),
+        ("red", "blue", On, [true, true, true]),
+        ("red", "", On, [true, true, false]),
+    ] {
+        let mut node = released(former);
+        lend(&mut node, next);
+        let is_due = |occasion: Occasion| occasion.foreign_data(&node, separation).is_some();
+        let found = [Release, Redeployment, Deployment].map(is_due);
+        assert_eq!(found, expected, "{former} {next}");
+        erase(&mut node, &inventory("AB"));
+        assert!(node.holders().is_empty());
+    }
+}
+
+#[test]
+fn fake_and_live_instances_leave_no_data() {
+    for deploy in [DeployInterface::Fake, DeployInterface::Ramdisk] {
+        let mut node = NodeRecord::default();
+        (node.interfaces.deploy, node.lessee) = (deploy, Some("red".into()));
+        enter(
+            &mut node,
+            &[Available, Deploying, Active, Deleting, Cleaning],
+        );
+        assert!(node.holders().is_empty());
+    }
+}
+
+#[test]
+fn a_live_instance_is_refused_beside_another_holders_data() {
+    let mut node = released("");
+    node.interfaces.deploy = DeployInterface::Ramdisk;
+    assert_eq!(Provided::default().check_holder(&node, true), Ok(()));
+    lend(&mut node, "red");
+    Provided::default().check_holder(&node, true).unwrap_err();
+}
+
+#[test]
+fn only_a_running_instance_takes_its_data_to_another_project() {
+    let is_allowed = |node: &NodeRecord| Provided::default().check_holder(node, true).is_ok();
+    let mut node = active("red");
+    lend(&mut node, "blue");
+    enter(&mut node, &[Deploying, DeployFailed]);
+    assert!(is_allowed(&node));
+    lend(&mut node, "green");
+    assert!(!is_allowed(&node));
+    let mut forged = node.clone();
+    forged.instance_info = Json::parse(r#"{"project_id": "blue"}"#).unwrap().into();
+    assert!(!is_allowed(&forged));
+    lend(&mut node, "blue");
+    assert!(is_allowed(&node));
+}
+
+#[test]
+fn an_instance_from_before_the_upgrade_belongs_to_its_project() {
+    let mut node = active("red");
+    node.disks = None;
+    enter(&mut node, &[Deleting]);
+    let holder = Release.foreign_data(&node, Separation::On).unwrap();
+    assert_eq!(holder.to_string(), "project red");
+}
+
+#[test]
+fn only_an_edit_of_an_available_node_starts_an_erasure() {
+    let starts = |node: &NodeRecord| {
+        node.holders().is_reassigned && Provided::default().erases_after_edit(node).is_some()
+    };
+    let mut node = released("");
+    lend(&mut node, "red");
+    assert!(!starts(&node));
+    lend(&mut node, "");
+    enter(&mut node, &[Available]);
+    assert!(!starts(&node));
+    lend(&mut node, "red");
+    assert!(starts(&node));
+    for automated_clean in [Some(false), None] {
+        change(&mut node, |node| node.automated_clean = automated_clean);
+        assert!(!starts(&node));
+    }
+}
+
+#[test]
+fn a_disk_that_was_passed_keeps_its_holder_until_it_is_erased_or_replaced() {
+    let with_b = |is_read_only: u8| {
+        let mut all = inventory("AB");
+        add_lsblk(&mut all, &format!(r#"KNAME="B" RO="{is_read_only}""#));
+        all
+    };
+    for passed in [inventory("A"), with_b(1)] {
+        let mut node = released("red");
+        erase(&mut node, &passed);
+        lend(&mut node, "blue");
+        assert!(node.holders().has_passed_disk());
+        let is_due = |today| {
+            Deployment
+                .returned_data(&node, Separation::On, today)
+                .is_some()
+        };
+        let repaired = with_b(0);
+        assert_eq!([&passed, &repaired].map(is_due), [false, true]);
+        let mut replaced = node.clone();
+        know(&mut replaced, "AC");
+        erase(&mut node, &repaired);
+        assert!(node.holders().is_empty() && replaced.holders().is_empty());
+    }
+}
+
+#[test]
+fn a_disk_that_is_gone_at_a_rebuild_keeps_its_holder() {
+    let mut node = active("red");
+    know(&mut node, "A");
+    enter(&mut node, &[Deleting, Cleaning]);
+    erase(&mut node, &inventory("A"));
+    let holder = Release.returned_data(&node, Separation::On, &inventory("AB"));
+    assert_eq!(holder.unwrap().to_string(), "project red");
+}
