@@ -10,6 +10,7 @@ from typing import Any
 from wire import fetch
 
 WEB_HOST, WEB_PORT = "127.1.0.1", 8001
+WEB_URL = f"http://{WEB_HOST}:{WEB_PORT}"
 # What automated cleaning does, with the options for it. `tables` is the site that `baton setup` writes.
 CLEANINGS: dict[str, dict[str, dict[str, Any]]] = {
     "overwrite": {},
@@ -17,7 +18,7 @@ CLEANINGS: dict[str, dict[str, dict[str, Any]]] = {
     "nova": {
         "DEFAULT": {"site_defaults": True},
         "deploy": {"erase_devices_priority": 0, "fast_track": False},
-        "nova": {"endpoint_override": f"http://{WEB_HOST}:{WEB_PORT}", "send_power_notifications": False},
+        "nova": {"auth_type": "none", "endpoint_override": WEB_URL, "send_power_notifications": False},
     },
     "none": {"conductor": {"automated_clean": False}},
 }
@@ -30,7 +31,7 @@ def disk_image() -> bytes:
 
 
 FILES = {"/kernel": b"k" * 9000, "/ramdisk": b"r" * 9000, "/image.raw": disk_image()}
-IMAGE, CHECKSUM = f"http://{WEB_HOST}:{WEB_PORT}/image.raw", hashlib.sha256(FILES["/image.raw"]).hexdigest()
+IMAGE, CHECKSUM = f"{WEB_URL}/image.raw", hashlib.sha256(FILES["/image.raw"]).hexdigest()
 
 
 async def serve_file(_method: str, target: str, _body: Any) -> tuple[int, Any]:
@@ -54,8 +55,8 @@ class Conductor:
             # A busy host must not end the session.
             "cluster": {"data_dir": str(folder / "data"), "listen": f"{host}:6387", "session_ttl_ms": 30000},
             "conductor": {
-                "deploy_kernel": f"http://{WEB_HOST}:{WEB_PORT}/kernel",
-                "deploy_ramdisk": f"http://{WEB_HOST}:{WEB_PORT}/ramdisk",
+                "deploy_kernel": f"{WEB_URL}/kernel",
+                "deploy_ramdisk": f"{WEB_URL}/ramdisk",
                 "power_on_interval_ms": 10,
                 "max_concurrent_clean": 1000,
             },

@@ -142,8 +142,12 @@ class Judge:
             return True
         if self.has_deployed and self.state == "active":
             return False
-        devices = [one for one in [*self.storage.disks, *self.arrays_before] if one.size >= 4 * GIB]
-        return not self.hinted and isinstance(min(devices, key=lambda one: one.size, default=None), Array)
+        return not self.hinted and isinstance(self.smallest(), Array)
+
+    def smallest(self) -> Volume | None:
+        """Returns the device that the agent chooses without a hint."""
+        devices = [one for one in [*self.storage.disks, *self.arrays_before] if one not in self.skipped]
+        return min((one for one in devices if one.size >= 4 * GIB), key=lambda one: one.size, default=None)
 
     def why_arrays_stay(self, work: Work) -> str | None:
         """The agent deletes all software RAID or none, and skips the disks of those that stay."""
@@ -337,6 +341,10 @@ class Judge:
             "the hint names no disk of the machine": chooses and self.has_wrong_hint(),
             "no disk can take an image": work.writes_image and not usable,
             "--keep-data knows no disk of the system": work.keeps_data and chooses and not self.hinted,
+            "a system without a record may be on a kept LUN": work.reinstalls
+            and not self.has_deployed
+            and not self.hinted
+            and self.smallest() in self.kept() | {one for one in self.arrays_before if one.disks() <= self.shared},
             "target_raid_config does not fit the disks": work.creates_raid
             and (len(members) < 2 or not members <= set(usable)),
             "the agent creates no RAID on disks with partitions": work.creates_raid

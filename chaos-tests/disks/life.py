@@ -52,7 +52,7 @@ class Node:
 
     async def rest(self) -> None:
         fields = "provision_state,target_provision_state,target_power_state,reservation,last_error,raid_config"
-        fields += ",properties,provision_updated_at"
+        fields += ",properties,provision_updated_at,lessee"
         pause = 0.05
         while True:
             self.record = node = await self.send("GET", f"nodes/{self.name}?fields={fields}")
@@ -454,6 +454,8 @@ class Life:
         for record in work.records:
             self.detail(f"record: {record['event'].partition(' Options:')[0]}")
         self.detail(f"{self.node.state}: {work.error or 'success'}; the disks have {labels(self.storage.contents())}")
+        # A deployment by Nova lends the machine until its end.
+        self.holders.lessee = work.node["lessee"]
         self.holders.end(work)
         self.judge.end(work)
         # As in Ironic, the deletion of a RAID removes the hint.

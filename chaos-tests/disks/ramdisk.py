@@ -3,6 +3,7 @@
 The agent runs no program and opens no device of this host.
 """
 
+import functools
 import importlib
 import importlib.metadata
 import io
@@ -17,10 +18,13 @@ from typing import Any
 from unittest import mock
 
 from oslo_config import cfg
+from oslo_utils import specs_matcher
 from storage import Array, Disk, Storage, Volume
 
 OLD_AGENT = Path(sys.prefix) / "old-agent"
 BY_PATH = "/dev/disk/by-path"
+# It builds its grammar for each comparison of a hint, which takes a third of the search's time.
+specs_matcher.make_grammar = functools.cache(specs_matcher.make_grammar)
 
 
 class Code:

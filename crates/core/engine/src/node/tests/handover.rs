@@ -1,149 +1,292 @@
-//! Tests of the erasure between two holders.
+//! Tests of moving a node to another conductor while its current conductor is alive, and of retried
+//! requests.
 
-use super::deployment::object;
-use super::erasure::{CREATE, DELETE, ERASE, METADATA, software_raid};
 use super::*;
-use baton_model::disks::Separation;
-use baton_model::node::protection::ProtectionKind::Erasure;
-use serde_json::json;
+use crate::work::can_be_handed_over;
+use baton_model::command::NodeChange;
+use baton_model::node::intent::{BmcWrite, IntentKind};
 
-const WRITE: &str = "deploy.write_image";
+fn wake(world: &mut World) {
+    world.step(Input::Wake);
+}
 
-impl World {
-    /// Returns a deployed machine of a site whose cleaning removes only partition tables.
-    fn of_holder(lessee: Option<&str>, edit: impl FnOnce(&mut NodeRecord)) -> Self {
-        let mut world = Self::with_disks(|node| {
-            node.lessee = lessee.map(Into::into);
-            edit(node);
+#[test]
+fn a_holder_that_owns_the_node_no_longer_finishes_its_work_and_begins_nothing() {
+    let mut world = World::new(|_| {});
+    world.obeys = false;
+    world.power(1, PowerRequest::Off);
+    world.power(2, PowerRequest::On);
+    world.is_owner = false;
+    wake(&mut world);
+    assert_eq!(
+        world.responses.last(),
+        Some(&(2, Err(NodeError::NotOwner(None)))),
+        "it waits at the new owner"
+    );
+    world.power(3, PowerRequest::On);
+    assert_eq!(
+        world.responses.last(),
+        Some(&(3, Err(NodeError::NotOwner(None))))
+    );
+    world.bmc = Ok(PowerReading::Off);
+    world.advance(Duration::from_secs(3));
+    assert_eq!(world.record().intent, None);
+    assert_eq!(world.record().power_state, Some(PowerState::Off));
+    let reads = world.reads;
+    world.advance(Duration::from_secs(3600));
+    assert_eq!(world.reads, reads, "the schedule is the new owner's");
+}
+
+/// A paused conductor loses its session (its lease on nodes), and then gets a new session and the
+/// node back. It must go on reading the machine, instead of sleeping for ten minutes. Found by the
+/// simulation with seed 100402.
+#[test]
+fn an_owner_that_lost_its_node_for_a_moment_goes_on_reading() {
+    let mut world = World::new(|_| {});
+    world.is_owner = false;
+    wake(&mut world);
+    world.is_owner = true;
+    let reads = world.reads;
+    let interval = world.settings.sync_interval.expect("power sync is on");
+    world.advance(interval + Duration::from_secs(2));
+    assert!(world.reads > reads, "the schedule goes on");
+}
+
+#[test]
+fn the_new_owner_waits_for_a_holder_that_lives_and_takes_over_from_one_that_is_gone() {
+    let mut world = World::new(|_| {});
+    world.obeys = false;
+    world.power(1, PowerRequest::Off);
+    world.commands.clear();
+    world.is_locked_by_other = true;
+    world.rebuild();
+    world.advance(Duration::from_secs(30));
+    assert_eq!(world.commands, Vec::new());
+    world.power(2, PowerRequest::On);
+    assert_eq!(world.responses.len(), 1, "it waits for the lock");
+    world.is_locked_by_other = false;
+    world.obeys = true;
+    wake(&mut world);
+    world.advance(Duration::from_secs(3));
+    assert_eq!(world.commands, vec![OFF, ON]);
+    assert_eq!(
+        world.responses.last(),
+        Some(&(2, Ok(NodeResponse::Accepted)))
+    );
+}
+
+#[test]
+fn a_retried_request_is_acknowledged_and_not_run_again() {
+    let mut world = World::new(|_| {});
+    let again = |world: &mut World, caller| {
+        world.step(Input::Request {
+            caller,
+            id: RequestId("req-same".into()),
+            request: NodeRequest::Power {
+                request: PowerRequest::Reboot,
+                timeout_s: None,
+                caller: Caller::Operator,
+            },
         });
-        world.settings.clean_priorities = [(ERASE.into(), 0)].into();
-        world
-    }
+    };
+    again(&mut world, 1);
+    again(&mut world, 2);
+    world.advance(Duration::from_secs(10));
+    world.rebuild();
+    again(&mut world, 3);
+    world.advance(Duration::from_secs(10));
+    assert_eq!(world.commands, vec![OFF, ON]);
+    let accepted = |(_, answer): &(CallerId, _)| *answer == Ok(NodeResponse::Accepted);
+    assert!(
+        world.responses.iter().all(accepted),
+        "{:?}",
+        world.responses
+    );
+    assert_eq!(world.responses.len(), 3);
 
-    fn deploy_for_nova(&mut self, project: &str, takeover: Option<u32>) -> Vec<String> {
-        let info = json!({"image_source": "file:///a.raw", "project_id": project});
-        self.edit(NodeEdit::InstanceInfo(object(info)));
-        self.work(Verb::Deploy, takeover)
+    // For deduplication, the record keeps the ids of recent requests: as many as can wait for the
+    // node's lock. It drops the ids after a period without requests.
+    let most = baton_model::node::record::REQUESTS_REMEMBERED;
+    for caller in 10..9 + most as u64 {
+        world.power(caller, PowerRequest::On);
     }
+    assert_eq!(world.record().requests.len(), most);
+    again(&mut world, 4);
+    world.advance(Duration::from_secs(10));
+    assert_eq!(world.commands.len(), 2, "it was not done again");
+    world.power(1000, PowerRequest::On);
+    assert_eq!(world.record().requests.len(), most);
+    world.advance(Duration::from_secs(180));
+    world.power(1001, PowerRequest::On);
+    assert_eq!(world.record().requests.len(), 1);
+}
 
-    fn repair_cleaning(&mut self) {
-        assert_eq!(self.state(), ProvisionState::CleanFailed);
-        self.agent.fails = None;
-        self.edit(NodeEdit::Maintenance {
+/// Checks the log events with which operators trace a lock.
+#[test]
+fn lock_changes_and_state_transitions_are_logged() {
+    let mut world = World::new(|node| node.provision_state = ProvisionState::Manageable);
+    world.obeys = false;
+    world.power(1, PowerRequest::Off);
+    world.power(2, PowerRequest::On);
+    world.advance(Duration::from_secs(70));
+    let is_lock_event = |event: &LogEvent| {
+        use LogEvent::{LockRefused, LockReleased, LockRequested, LockTaken};
+        matches!(
+            event,
+            LockRequested { .. } | LockTaken { .. } | LockRefused { .. } | LockReleased { .. }
+        )
+    };
+    let purpose = "changing node power state";
+    let events: Vec<LogEvent> = world.log_events.drain(..).filter(is_lock_event).collect();
+    assert_eq!(
+        events,
+        [
+            LogEvent::LockRequested { purpose },
+            LogEvent::LockTaken {
+                purpose,
+                waited: Duration::ZERO
+            },
+            LogEvent::LockRequested { purpose },
+            LogEvent::LockRefused {
+                purpose,
+                held_for: Some(purpose)
+            },
+            LogEvent::LockReleased {
+                purpose,
+                held: Duration::from_secs(60)
+            },
+        ]
+    );
+
+    world.settings.automated_clean = false;
+    let verb = Verb::Provide;
+    let arguments = Json::EMPTY;
+    world.request(3, NodeRequest::Provision { verb, arguments });
+    world.advance(Duration::from_secs(5));
+    let moves: Vec<_> = world
+        .log_events
+        .iter()
+        .filter_map(|note| match note {
+            LogEvent::Moved { from, event, to } => Some((*from, *event, *to)),
+            _ => None,
+        })
+        .collect();
+    assert_eq!(
+        moves,
+        [
+            (
+                ProvisionState::Manageable,
+                Some(Verb::Provide),
+                ProvisionState::Cleaning
+            ),
+            (
+                ProvisionState::Cleaning,
+                Some(Verb::Done),
+                ProvisionState::Available
+            ),
+        ]
+    );
+}
+
+#[test]
+fn only_what_another_can_finish_is_handed_over() {
+    let of = |kind, state, write: Option<(BmcCommand, bool)>| {
+        let mut world = World::new(|node| node.provision_state = state);
+        let open = world.core.intent(
+            world.context(),
+            kind,
+            Duration::from_secs(60),
+            None,
+            write.map(|(command, accepted)| BmcWrite {
+                session: BmcSession::Ipmi(1),
+                command,
+                accepted,
+            }),
+        );
+        let fence = FencingToken {
+            session: ME,
+            epoch: world.record().epoch,
+        };
+        world.commit(Command::NodeAct(ActOnNode {
+            node: NODE,
+            fence,
+            expect: None,
+            changes: vec![open, NodeChange::LastError(None)],
+        }));
+        assert!(world.record().is_locked());
+        can_be_handed_over(world.record())
+    };
+    let power = || IntentKind::Power {
+        request: PowerRequest::Reboot,
+        timeout_s: None,
+        caller: Some(Caller::Operator),
+    };
+    let provision = |verb| IntentKind::Provision { verb };
+    let active = ProvisionState::Active;
+    assert!(of(power(), active, None));
+    assert!(of(power(), active, Some((OFF, false))));
+    assert!(!of(power(), active, Some((RESET, false))));
+    assert!(of(power(), active, Some((RESET, true))));
+    assert!(!of(IntentKind::Command(NMI), active, Some((NMI, false))));
+    assert!(of(provision(Verb::Manage), ProvisionState::Verifying, None));
+    assert!(!of(
+        provision(Verb::Deploy),
+        ProvisionState::Deploying,
+        None
+    ));
+}
+
+#[test]
+fn a_waiting_state_has_its_time_limit_at_whoever_owns_the_node() {
+    for (state, failed, message) in [
+        (
+            ProvisionState::WaitCallBack,
+            ProvisionState::DeployFailed,
+            "callback for node",
+        ),
+        (
+            ProvisionState::CleanWait,
+            ProvisionState::CleanFailed,
+            "cleaning",
+        ),
+        (
+            ProvisionState::InspectWait,
+            ProvisionState::InspectFailed,
+            "inspection",
+        ),
+        (
+            ProvisionState::RescueWait,
+            ProvisionState::RescueFailed,
+            "rescue ramdisk",
+        ),
+        (
+            ProvisionState::ServiceWait,
+            ProvisionState::ServiceFailed,
+            "servicing",
+        ),
+    ] {
+        let mut world = World::new(|node| node.provision_state = state);
+        world.advance(Duration::from_secs(1700));
+        world.rebuild();
+        world.advance(Duration::from_secs(1700));
+        assert_eq!(world.record().provision_state, state, "granted once more");
+        world.edit(NodeEdit::Maintenance {
+            on: true,
+            reason: None,
+        });
+        world.advance(Duration::from_secs(4000));
+        assert_eq!(world.record().provision_state, state, "maintenance waits");
+        world.edit(NodeEdit::Maintenance {
             on: false,
             reason: None,
         });
-        self.work(Verb::Manage, None);
+        world.advance(Duration::from_secs(1801));
+        assert_eq!(world.record().provision_state, failed);
+        let error = world.record().last_error.as_deref().unwrap_or_default();
+        assert!(error.contains(message), "{error}");
     }
-}
-
-#[test]
-fn the_end_of_a_projects_instance_erases_the_disks_despite_a_takeover() {
-    for takeover in (0..180).step_by(13) {
-        let mut world = World::of_holder(Some("red"), software_raid);
-        let steps = world.work(Verb::Delete, Some(takeover));
-        assert_eq!(steps, [METADATA, DELETE, ERASE, CREATE], "{takeover} s");
-        assert_eq!(world.state(), ProvisionState::Available);
-        assert!(world.record().holders().is_empty() && !world.record().is_protected_by(Erasure));
-    }
-}
-
-#[test]
-fn a_deployment_erases_another_holders_data_first_despite_a_takeover() {
-    for takeover in (0..180).step_by(13) {
-        let mut world = World::of_holder(None, software_raid);
-        assert_eq!(world.work(Verb::Delete, None), [METADATA]);
-        let steps = world.deploy_for_nova("red", Some(takeover));
-        assert_eq!(steps, [DELETE, ERASE, CREATE, WRITE], "{takeover} s");
-        assert_eq!(world.state(), ProvisionState::Active);
-        assert_eq!(world.rows_with("serial number B"), 1);
-        assert_eq!(world.work(Verb::Rebuild, None), [WRITE]);
-    }
-}
-
-#[test]
-fn a_deployment_whose_erasure_has_failed_erases_again() {
-    let mut world = World::of_holder(None, |_| {});
-    world.work(Verb::Delete, None);
-    world.agent.fails = Some(ERASE);
-    assert_eq!(world.deploy_for_nova("red", None), [DELETE, ERASE]);
-    world.agent.fails = None;
-    assert_eq!(world.work(Verb::Deploy, None), [DELETE, ERASE, WRITE]);
-}
-
-#[test]
-fn with_nova_the_operators_data_is_erased_before_the_machine_is_free() {
-    let mut world = World::of_holder(None, |_| {});
-    world.settings.provided.separation = Separation::WithNova;
-    assert_eq!(world.work(Verb::Delete, None), [METADATA, DELETE, ERASE]);
-    assert_eq!(world.deploy_for_nova("red", None), [WRITE]);
-}
-
-#[test]
-fn a_new_lessee_starts_a_cleaning_unless_the_node_is_in_maintenance() {
-    let mut world = World::of_holder(None, |_| {});
-    world.work(Verb::Delete, None);
-    let maintenance = |on| NodeEdit::Maintenance { on, reason: None };
-    world.edit(maintenance(true));
-    world.edit(NodeEdit::Lessee(Some("red".into())));
-    world.advance(Duration::from_secs(60));
-    assert_eq!(world.state(), ProvisionState::Available);
-    world.edit(maintenance(false));
-    assert_eq!(world.run_work(None), [METADATA, DELETE, ERASE]);
-    assert_eq!(world.state(), ProvisionState::Available);
-    world.edit(NodeEdit::Lessee(Some("blue".into())));
-    assert_eq!(world.run_work(None), [""; 0]);
-}
-
-#[test]
-fn a_failed_handover_is_repeated_by_provide_unless_it_is_waived_or_switched_off() {
-    for (edit, expected) in [
-        (None, &[METADATA, DELETE, ERASE][..]),
-        (Some(NodeEdit::Lift(Erasure)), &[METADATA]),
-        (Some(NodeEdit::AutomatedClean(Some(false))), &[]),
-    ] {
-        let mut world = World::of_holder(Some("red"), |_| {});
-        world.agent.fails = Some(DELETE);
-        world.work(Verb::Delete, None);
-        assert!(world.record().is_protected_by(Erasure));
-        world.repair_cleaning();
-        edit.into_iter().for_each(|edit| world.edit(edit));
-        assert_eq!(world.work(Verb::Provide, None), expected);
-        assert_eq!(world.state(), ProvisionState::Available);
-    }
-}
-
-#[test]
-fn a_handover_passes_a_missing_disk_and_erases_it_when_it_returns() {
-    let mut world = World::of_holder(Some("red"), |_| {});
-    let disk = world.agent.disks.pop();
-    world.work(Verb::Delete, None);
-    assert_eq!(world.state(), ProvisionState::Available);
-    assert!(world.record().holders().has_passed_disk());
-    world.agent.disks.extend(disk);
-    assert_eq!(world.deploy_for_nova("blue", None), [DELETE, ERASE, WRITE]);
-    assert!(!world.record().holders().has_passed_disk());
-}
-
-#[test]
-fn a_requested_erasure_of_a_projects_machine_fails_for_a_missing_disk() {
-    let mut world = World::of_holder(Some("red"), |_| {});
-    world.agent.disks.pop();
-    world.owe_erasure();
-    world.work(Verb::Delete, None);
-    world.work(Verb::Clean, None);
-    assert_eq!(world.state(), ProvisionState::CleanFailed);
-}
-
-#[test]
-fn the_history_says_whose_data_stays_if_a_site_or_a_node_has_opted_out() {
-    for is_site in [true, false] {
-        let mut world = World::of_holder(Some("red"), |node| node.automated_clean = Some(is_site));
-        if is_site {
-            world.settings.provided.separation = Separation::Off;
-        }
-        let steps = world.work(Verb::Delete, None);
-        assert_eq!(steps, [METADATA][..usize::from(is_site)]);
-        assert_eq!(world.rows_with("data of project red may stay"), 1);
-    }
+    let mut world = World::new(|node| node.provision_state = ProvisionState::CleanHold);
+    world.settings.waits.clean = None;
+    world.advance(Duration::from_secs(100_000));
+    assert_eq!(world.record().provision_state, ProvisionState::CleanHold);
 }

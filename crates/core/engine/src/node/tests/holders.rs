@@ -1,0 +1,149 @@
+//! Tests of the erasure between two holders.
+
+use super::deployment::object;
+use super::erasure::{CREATE, DELETE, ERASE, METADATA, software_raid};
+use super::*;
+use baton_model::disks::Separation;
+use baton_model::node::protection::ProtectionKind::Erasure;
+use serde_json::json;
+
+const WRITE: &str = "deploy.write_image";
+
+impl World {
+    /// Returns a deployed machine of a site whose cleaning removes only partition tables.
+    fn of_holder(lessee: Option<&str>, edit: impl FnOnce(&mut NodeRecord)) -> Self {
+        let mut world = Self::with_disks(|node| {
+            node.lessee = lessee.map(Into::into);
+            edit(node);
+        });
+        world.settings.clean_priorities = [(ERASE.into(), 0)].into();
+        world
+    }
+
+    fn deploy_for_nova(&mut self, project: &str, takeover: Option<u32>) -> Vec<String> {
+        let info = json!({"image_source": "file:///a.raw", "project_id": project});
+        self.edit(NodeEdit::InstanceInfo(object(info)));
+        self.work(Verb::Deploy, takeover)
+    }
+
+    fn repair_cleaning(&mut self) {
+        assert_eq!(self.state(), ProvisionState::CleanFailed);
+        self.agent.fails = None;
+        self.edit(NodeEdit::Maintenance {
+            on: false,
+            reason: None,
+        });
+        self.work(Verb::Manage, None);
+    }
+}
+
+#[test]
+fn the_end_of_a_projects_instance_erases_the_disks_despite_a_takeover() {
+    for takeover in (0..180).step_by(13) {
+        let mut world = World::of_holder(Some("red"), software_raid);
+        let steps = world.work(Verb::Delete, Some(takeover));
+        assert_eq!(steps, [METADATA, DELETE, ERASE, CREATE], "{takeover} s");
+        assert_eq!(world.state(), ProvisionState::Available);
+        assert!(world.record().holders().is_empty() && !world.record().is_protected_by(Erasure));
+    }
+}
+
+#[test]
+fn a_deployment_erases_another_holders_data_first_despite_a_takeover() {
+    for takeover in (0..180).step_by(13) {
+        let mut world = World::of_holder(None, software_raid);
+        assert_eq!(world.work(Verb::Delete, None), [METADATA]);
+        let steps = world.deploy_for_nova("red", Some(takeover));
+        assert_eq!(steps, [DELETE, ERASE, CREATE, WRITE], "{takeover} s");
+        assert_eq!(world.state(), ProvisionState::Active);
+        assert_eq!(world.rows_with("serial number B"), 1);
+        assert_eq!(world.work(Verb::Rebuild, None), [WRITE]);
+    }
+}
+
+#[test]
+fn a_deployment_whose_erasure_has_failed_erases_again() {
+    let mut world = World::of_holder(None, |_| {});
+    world.work(Verb::Delete, None);
+    world.agent.fails = Some(ERASE);
+    assert_eq!(world.deploy_for_nova("red", None), [DELETE, ERASE]);
+    world.agent.fails = None;
+    assert_eq!(world.work(Verb::Deploy, None), [DELETE, ERASE, WRITE]);
+}
+
+#[test]
+fn with_nova_the_operators_data_is_erased_before_the_machine_is_free() {
+    let mut world = World::of_holder(None, |_| {});
+    world.settings.provided.separation = Separation::WithNova;
+    assert_eq!(world.work(Verb::Delete, None), [METADATA, DELETE, ERASE]);
+    assert_eq!(world.deploy_for_nova("red", None), [WRITE]);
+}
+
+#[test]
+fn a_new_lessee_starts_a_cleaning_unless_the_node_is_in_maintenance() {
+    let mut world = World::of_holder(None, |_| {});
+    world.work(Verb::Delete, None);
+    let maintenance = |on| NodeEdit::Maintenance { on, reason: None };
+    world.edit(maintenance(true));
+    world.edit(NodeEdit::Lessee(Some("red".into())));
+    world.advance(Duration::from_secs(60));
+    assert_eq!(world.state(), ProvisionState::Available);
+    world.edit(maintenance(false));
+    assert_eq!(world.run_work(None), [METADATA, DELETE, ERASE]);
+    assert_eq!(world.state(), ProvisionState::Available);
+    world.edit(NodeEdit::Lessee(Some("blue".into())));
+    assert_eq!(world.run_work(None), [""; 0]);
+}
+
+#[test]
+fn a_failed_handover_is_repeated_by_provide_unless_it_is_waived_or_switched_off() {
+    for (edit, expected) in [
+        (None, &[METADATA, DELETE, ERASE][..]),
+        (Some(NodeEdit::Lift(Erasure)), &[METADATA]),
+        (Some(NodeEdit::AutomatedClean(Some(false))), &[]),
+    ] {
+        let mut world = World::of_holder(Some("red"), |_| {});
+        world.agent.fails = Some(DELETE);
+        world.work(Verb::Delete, None);
+        assert!(world.record().is_protected_by(Erasure));
+        world.repair_cleaning();
+        edit.into_iter().for_each(|edit| world.edit(edit));
+        assert_eq!(world.work(Verb::Provide, None), expected);
+        assert_eq!(world.state(), ProvisionState::Available);
+    }
+}
+
+#[test]
+fn a_handover_passes_a_missing_disk_and_erases_it_when_it_returns() {
+    let mut world = World::of_holder(Some("red"), |_| {});
+    let disk = world.agent.disks.pop();
+    world.work(Verb::Delete, None);
+    assert_eq!(world.state(), ProvisionState::Available);
+    assert!(world.record().holders().has_passed_disk());
+    world.agent.disks.extend(disk);
+    assert_eq!(world.deploy_for_nova("blue", None), [DELETE, ERASE, WRITE]);
+    assert!(!world.record().holders().has_passed_disk());
+}
+
+#[test]
+fn a_requested_erasure_of_a_projects_machine_fails_for_a_missing_disk() {
+    let mut world = World::of_holder(Some("red"), |_| {});
+    world.agent.disks.pop();
+    world.owe_erasure();
+    world.work(Verb::Delete, None);
+    world.work(Verb::Clean, None);
+    assert_eq!(world.state(), ProvisionState::CleanFailed);
+}
+
+#[test]
+fn the_history_says_whose_data_stays_if_a_site_or_a_node_has_opted_out() {
+    for is_site in [true, false] {
+        let mut world = World::of_holder(Some("red"), |node| node.automated_clean = Some(is_site));
+        if is_site {
+            world.settings.provided.separation = Separation::Off;
+        }
+        let steps = world.work(Verb::Delete, None);
+        assert_eq!(steps, [METADATA][..usize::from(is_site)]);
+        assert_eq!(world.rows_with("data of project red may stay"), 1);
+    }
+}
