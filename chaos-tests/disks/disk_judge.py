@@ -327,7 +327,8 @@ class Judge:
         """Returns why the work may fail."""
         usable = [disk for disk in self.storage.disks if disk.size >= 4 * GIB and disk not in self.protected()]
         members = set(self.target or self.storage.disks)
-        is_cleaned = work.releases and self.cleaning != "none"
+        # The retry of a failed deployment has no cleaning.
+        is_cleaned = work.releases and self.cleaning != "none" and self.state != "deploy failed"
         chooses = work.writes_image and not self.recorded(work)
         reasons = {
             "the erasure was waived": work.is_waived,

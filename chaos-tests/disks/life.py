@@ -304,7 +304,8 @@ class Life:
     async def lose_disk(self) -> None:
         self.storage.remove(disk := self.pick_local())
         self.judge.missing.add(disk)
-        self.dead.append(disk)
+        # baton can miss only a disk that an agent has shown.
+        self.dead += [disk] * (disk in self.judge.seen)
         self.note(f"{disk.label} dies")
 
     async def return_disk(self) -> None:

@@ -111,7 +111,7 @@ impl NodeCore {
             || self.serve_waiting(context, out)
             || self.take_turn(context, out)
             || self.clean_up(context, out)
-            || self.hand_over(context, out)
+            || self.erase_after_edit(context, out)
             || self.fail_if_timed_out(context, out)
             || self.resume(context, out)
             || self.store_login_status(out)

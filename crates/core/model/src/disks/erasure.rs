@@ -1,7 +1,7 @@
 //! Makes the record of an erasure, which claims no more than the agent has shown.
 
 use super::count::{Missing, counted, entries, missing, own};
-use super::lsblk::{BlockDevice, members};
+use super::lsblk::BlockDevice;
 use super::node::{is_skipped, skip_hints};
 use super::record::{AgentErasure, DISKS_MAX, Disk, ErasureRecord, Fate, Unerased, is_array, text};
 use super::remote::is_kept;
@@ -45,11 +45,8 @@ impl ErasureRecord {
         });
         // The result lists a disk that was skipped as a RAID member like one that was erased.
         let has_array = all.iter().any(|entry| is_array(entry));
-        let may_be_member = |entry: &Value| {
-            let is_on = |array| members(&inventory, array).is_none_or(|all| all.contains(&entry));
-            let mut arrays = all.iter().filter(|one| is_array(one));
-            arrays.any(|array| is_on(array))
-        };
+        let may_be_member =
+            |entry: &Value| BlockDevice::of(entry).map_or(has_array, |one| one.is_raid_member);
         let on_skipped = skipped_arrays(node, &inventory);
         let is_spared = |entry: &Value| match is_kept(node, entry) || on_skipped.contains(&entry) {
             true => Some(true),

@@ -320,12 +320,14 @@ pub struct ErasureRecord {
 
 impl ErasureRecord {
     /// Returns a software RAID that the agent has seen, unless it is kept on purpose. The agent
-    /// skips the disks of its members.
+    /// skips the disks of its members, but not those of a RAID of the firmware.
     #[must_use]
     pub fn array(&self) -> Option<&Disk> {
         let given_up = self.disks.iter().filter(|(_, fate)| *fate != Fate::Kept);
         let mut disks = given_up.map(|(disk, _)| disk);
-        disks.find(|disk| is_array(&disk.name))
+        let may_be_skipped = |(_, fate): &(Disk, Fate)| *fate == Fate::Unknown;
+        let array = disks.find(|disk| is_array(&disk.name));
+        array.filter(|_| self.disks.iter().any(may_be_skipped))
     }
 }
 

@@ -340,3 +340,14 @@ fn only_a_deployment_that_succeeds_forgets_a_disk() {
         assert_eq!(node.known_disks().len(), known);
     }
 }
+
+#[test]
+fn an_array_leaves_data_only_if_the_agent_may_have_skipped_a_member() {
+    for (kind, leaves_data) in [("linux_raid_member", true), ("isw_raid_member", false)] {
+        let mut inventory = json!({"disks": [disk('a', "A"), {"name": "/dev/md126"}]});
+        add_lsblk(&mut inventory, &format!(r#"KNAME="sda" FSTYPE="{kind}""#));
+        let found = report(inventory["disks"].as_array().unwrap(), "");
+        let (record, _) = ErasureRecord::of(&NodeRecord::default(), &found, false);
+        assert_eq!(record.array().is_some(), leaves_data, "{kind}");
+    }
+}

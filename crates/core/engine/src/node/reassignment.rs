@@ -12,7 +12,7 @@ use baton_model::port::node::NodeRequest;
 
 impl NodeCore {
     /// Starts that cleaning if it is due. Returns whether it was started.
-    pub(super) fn hand_over(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
+    pub(super) fn erase_after_edit(&mut self, context: Context<'_>, out: &mut Vec<Effect>) -> bool {
         let node = &self.record;
         let is_due = node.holders().is_reassigned
             && !(node.retired || node.protected || context.relative_flashes)
