@@ -166,3 +166,46 @@ fn a_dry_run_refuses_what_the_command_would_refuse_and_changes_nothing() {
     }
     assert_eq!(dev.machine(NAME)["commands"], before.1);
 }
+
+#[test]
+#[ignore = "slow"]
+fn only_its_name_removes_a_node_that_owes_an_erasure() {
+    let data = tempfile::tempdir().unwrap();
+    let dev = start(3, data.path());
+    reaches(&dev, 1, "sim-00001", "available");
+    reaches(&dev, 1, "sim-00002", "available");
+    let patch = r#"[{"op": "add", "path": "/driver_info/deploy_kernel", "value": "file:///missing"},
+        {"op": "add", "path": "/driver_info/deploy_ramdisk", "value": "file:///missing"}]"#;
+    exchange(dev.api(1), "PATCH", &format!("/v1/nodes/{NAME}"), patch).unwrap();
+    // Without a kernel, the erasure waits until it is aborted.
+    let mut release = Command::new(BATON);
+    release.args(["release", "--erase", "--yes", NAME, "--config"]);
+    let mut release = Running(release.arg(dev.config(1)).spawn().unwrap());
+    reaches(&dev, 1, NAME, "clean wait");
+    dev.provision(NAME, "abort");
+    reaches(&dev, 1, NAME, "clean failed");
+    assert!(!release.0.wait().unwrap().success());
+    baton(&dev, "release sim-00001 --erase --yes", true);
+    assert_eq!(protections(&dev), ["erasure"]);
+
+    let preview = get(dev.admin(1), "/admin/v1/bulk/remove?select=sim-*").unwrap();
+    for (list, name, text) in [
+        ("refusals", NAME, "its erasure is still owed"),
+        ("effects", NAME, "its erasure is still owed"),
+        ("effects", "sim-00001", "it was erased since"),
+        ("effects", "sim-00002", "it was not erased since"),
+    ] {
+        let mut groups = preview[list].as_array().unwrap().iter();
+        let group = groups.find(|group| group["nodes"] == serde_json::json!([name]));
+        let cause = group.and_then(|group| group["cause"].as_str());
+        assert!(cause.unwrap_or_default().starts_with(text), "{preview}");
+    }
+    for select in ["sim-*", "sim-0000[0-0]", "protection=erasure"] {
+        let printed = baton(&dev, &format!("remove {select} --yes"), false);
+        assert!(printed.contains("its erasure is still owed"), "{printed}");
+        assert_eq!(Vec::from_iter(dev.nodes(1).into_keys()), [NAME]);
+    }
+    let printed = baton(&dev, "remove sim-00000 --yes", true);
+    assert!(printed.contains("drops the protection"), "{printed}");
+    assert!(dev.nodes(1).is_empty());
+}

@@ -3,13 +3,13 @@
 use crate::backend::Request;
 use crate::bulk::Summary;
 use crate::kind::{Failure, Kind, Step, View};
-use crate::kinds::Action;
 use crate::kinds::abort::Abort;
 use crate::kinds::adopt::Adopt;
 use crate::kinds::deploy::{self, check_node};
 use crate::kinds::release::Release;
 use crate::kinds::rescue::Rescue;
-use crate::kinds::retire::{Retire, dropped_protections};
+use crate::kinds::retire::{Retire, removal_effect};
+use crate::kinds::{Action, selector_names};
 use baton_admin_types::FailureCause;
 use baton_model::hardware::Provided;
 use baton_model::ids::WallMs;
@@ -39,6 +39,15 @@ impl Action {
     /// Returns why the action would fail at once for a machine that the operator names.
     #[must_use]
     pub fn refusal(self, state: &ClusterState, node: &NodeRecord) -> Option<Failure> {
+        self.first_failure(state, node, true)
+    }
+
+    fn first_failure(
+        self,
+        state: &ClusterState,
+        node: &NodeRecord,
+        is_named: bool,
+    ) -> Option<Failure> {
         let view = &View {
             state,
             node,
@@ -58,18 +67,25 @@ impl Action {
             Self::Abort => check_first(&Abort, view),
             Self::Adopt => check_first(&Adopt, view),
             Self::Retire => check_first(&Retire::Begin(None), view),
-            Self::Remove => check_first(&Retire::Remove, view),
+            Self::Remove => check_first(&Retire::Remove { is_named }, view),
             _ => Ok(()),
         };
         result.err()
     }
 
-    /// Groups the nodes that have a [`refusal`](Self::refusal) by its cause.
+    /// Groups the nodes of a selector for which the action would fail at once, by the cause.
     #[must_use]
-    pub fn refusals(self, state: &ClusterState, nodes: &[Arc<NodeRecord>]) -> Vec<FailureCause> {
+    pub fn refusals(
+        self,
+        state: &ClusterState,
+        select: &str,
+        nodes: &[Arc<NodeRecord>],
+    ) -> Vec<FailureCause> {
         let mut summary = Summary::default();
         for node in nodes {
-            if let Some(failure) = self.refusal(state, node) {
+            // A power action can have a whole fleet in its selector, and needs no search in it.
+            let is_named = self != Self::Remove || selector_names(select, node);
+            if let Some(failure) = self.first_failure(state, node, is_named) {
                 summary.fail(node.label(), &failure);
             }
         }
@@ -81,21 +97,19 @@ impl Action {
     pub fn effects(
         self,
         state: &ClusterState,
+        select: &str,
         nodes: &[Arc<NodeRecord>],
         provided: Provided,
         keeps_data: bool,
     ) -> Vec<FailureCause> {
-        let drops = self == Self::Remove && nodes.iter().any(|node| !node.protections().is_empty());
         let overwrites = self == Self::Erase;
         let effect = |node: &NodeRecord| match self {
             Self::Release | Self::Erase => {
                 Some(Release::new(node, overwrites).effect(node, provided))
             }
             Self::Deploy => Some(deploy::effect(node, provided, keeps_data)),
-            _ => drops.then(|| {
-                dropped_protections(node)
-                    .unwrap_or_else(|| "the deletion drops no protection".to_owned())
-            }),
+            Self::Remove => Some(removal_effect(node, selector_names(select, node))),
+            _ => None,
         };
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         for node in nodes {

@@ -25,6 +25,7 @@ use baton_admin_types::{BulkRequest, Impact};
 use baton_model::ids::NodeId;
 use baton_model::node::power::PowerRequest;
 use baton_model::node::protection::ProtectionKind;
+use baton_model::node::record::NodeRecord;
 use fence::KeepOff;
 use maintenance::Maintenance;
 use release::Release;
@@ -93,6 +94,14 @@ pub struct Arguments {
     pub deploy: Option<deploy::Deploy>,
     /// Whether a fence is the first half of a reboot.
     pub is_for_reboot: bool,
+}
+
+/// Whether a selector has the name or the UUID of a node, alone or in a list.
+#[must_use]
+pub fn selector_names(select: &str, node: &NodeRecord) -> bool {
+    let (name, uuid) = (node.label(), node.id.to_string());
+    let mut words = select.split([' ', ',']);
+    words.any(|word| word.eq_ignore_ascii_case(&name) || word.eq_ignore_ascii_case(&uuid))
 }
 
 /// Returns the protection that a request of `lift` names.
@@ -211,7 +220,10 @@ impl Action {
             }
             Self::Retire => runner.run(node, &Retire::Begin(reason.as_deref())).await,
             Self::Unretire => runner.run(node, &Retire::End).await,
-            Self::Remove => retire::remove(runner, node).await,
+            Self::Remove => {
+                let is_named = selector_names(&request.select, &*runner.record(node)?);
+                retire::remove(runner, node, is_named).await
+            }
         }
     }
 }

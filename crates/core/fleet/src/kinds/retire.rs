@@ -4,7 +4,9 @@ use crate::backend::Request;
 use crate::kind::{Failure, Kind, Next, Step, View};
 use crate::retry::Retries;
 use crate::runner::Runner;
+use baton_model::disks::Fate;
 use baton_model::ids::NodeId;
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
 use serde_json::json;
@@ -13,12 +15,14 @@ pub(crate) enum Retire<'a> {
     /// It gets no further instance. With the reason.
     Begin(Option<&'a str>),
     End,
-    /// The node is deleted.
-    Remove,
+    /// The node is deleted. Unless the selector names it, an owed erasure keeps it.
+    Remove {
+        is_named: bool,
+    },
 }
 
 /// Names the protections that a new node for the same machine would lack.
-pub(crate) fn dropped_protections(node: &NodeRecord) -> Option<String> {
+fn dropped_protections(node: &NodeRecord) -> Option<String> {
     let kinds = Vec::from_iter(node.protections().iter().map(|one| one.kind));
     let names = kinds
         .iter()
@@ -27,12 +31,32 @@ pub(crate) fn dropped_protections(node: &NodeRecord) -> Option<String> {
     (!kinds.is_empty()).then(|| format!("the deletion drops the protection {names}"))
 }
 
-pub(super) async fn remove(runner: &Runner, node: NodeId) -> Result<(), Failure> {
+/// Describes what a removal leaves on the disks, and which protections it drops, for a preview.
+pub(crate) fn removal_effect(node: &NodeRecord, is_named: bool) -> String {
+    let is_owed = node.is_protected_by(ProtectionKind::Erasure);
+    let disks = match node.last_erasure() {
+        _ if is_owed => "its erasure is still owed",
+        None => "it was not erased since its last instance, as far as baton knows",
+        Some(record)
+            if record.warnings.is_empty()
+                && record.disks.iter().all(|(_, fate)| *fate == Fate::Erased) =>
+        {
+            "it was erased since its last instance"
+        }
+        Some(_) => "it was erased since its last instance, but data may be left (`baton history`)",
+    };
+    match dropped_protections(node).filter(|_| is_named || !is_owed) {
+        Some(dropped) => format!("{disks}; {dropped}"),
+        None => disks.to_owned(),
+    }
+}
+
+pub(super) async fn remove(runner: &Runner, node: NodeId, is_named: bool) -> Result<(), Failure> {
     let dropped = runner
         .record(node)
         .ok()
         .and_then(|node| dropped_protections(&node));
-    match runner.run(node, &Retire::Remove).await {
+    match runner.run(node, &Retire::Remove { is_named }).await {
         // Without its node, a kind cannot say that it is done.
         Err(_) if runner.record(node).is_err() => {
             dropped.inspect(|text| runner.report(text));
@@ -60,15 +84,20 @@ impl Kind for Retire<'_> {
         let needs_manage = match self {
             _ if *stage == Stage::Ended => return Ok(Step::Done),
             // The API would delete it, if it is in maintenance.
-            Self::Remove if node.has_instance() => {
+            Self::Remove { .. } if node.has_instance() => {
                 return Err(Failure::skipped(
                     "it has an instance; `baton release` ends that",
                 ));
             }
-            Self::Remove if view.activity().is_some() => {
+            Self::Remove { .. } if view.activity().is_some() => {
                 return Err(Failure::skipped(format!("it is {state}")));
             }
-            Self::Remove => {
+            Self::Remove { is_named: false } if node.is_protected_by(ProtectionKind::Erasure) => {
+                return Err(Failure::skipped(
+                    "its erasure is still owed; `baton release` repeats it, and the exact name removes the node without it",
+                ));
+            }
+            Self::Remove { .. } => {
                 !node.maintenance && !matches!(state, State::Manageable | State::Enroll)
             }
             Self::Begin(_) => state == State::Available,
@@ -91,7 +120,7 @@ impl Kind for Retire<'_> {
                 Request::Patch(json!([add("/retired", json!(false))])),
                 Stage::Ended,
             ),
-            Self::Remove => Step::Send(Request::Delete, Stage::Ended),
+            Self::Remove { .. } => Step::Send(Request::Delete, Stage::Ended),
         })
     }
 }

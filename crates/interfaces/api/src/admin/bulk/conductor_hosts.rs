@@ -5,6 +5,7 @@ use super::survey::ask;
 use crate::admin::Admin;
 use baton_fleet::bulk::Operation;
 use baton_fleet::kinds::deploy::ConductorHosts;
+use baton_fleet::kinds::selector_names;
 use baton_model::boot_report::has_port;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::NodeId;
@@ -14,13 +15,6 @@ use baton_model::state::ClusterState;
 use std::sync::Arc;
 
 const NONE_LEFT: &str = "it is the host of a conductor, and is left out unless you name it";
-
-/// Whether a selector has the name or the UUID of a node.
-fn is_named(select: &str, node: &NodeRecord) -> bool {
-    let names = [node.label().to_lowercase(), node.id.to_string()];
-    let mut words = select.split([' ', ',']);
-    words.any(|word| names.contains(&word.to_lowercase()))
-}
 
 fn left_out(conductor: &str) -> String {
     format!("is the host of the conductor {conductor}, and is left out unless you name it")
@@ -36,7 +30,7 @@ pub(super) fn spare_by_ports(
     let conductors = ConductorHosts::of(&admin.ports.cluster.report());
     let mut warnings = Vec::new();
     nodes.retain(|node| match conductors.on(records, node) {
-        Some(conductor) if !is_named(select, node) => {
+        Some(conductor) if !selector_names(select, node) => {
             warnings.push(format!("{} {}", node.label(), left_out(conductor)));
             false
         }
@@ -75,7 +69,7 @@ pub(super) async fn spare_by_cards(
         let Some(conductor) = hosts.get(&node.id) else {
             return true;
         };
-        let is_wanted = is_named(select, node);
+        let is_wanted = selector_names(select, node);
         let text = if is_wanted {
             format!("is the host of the conductor {conductor}, and is erased")
         } else {

@@ -208,8 +208,14 @@ fn describe(
                 query.keep_data,
             )
         }),
-        effects: action.effects(records, &plan.nodes, provided, query.keep_data),
-        refusals: action.refusals(records, &plan.nodes),
+        effects: action.effects(
+            records,
+            &query.select,
+            &plan.nodes,
+            provided,
+            query.keep_data,
+        ),
+        refusals: action.refusals(records, &query.select, &plan.nodes),
         warning: plan.warning,
         as_of: Some(plan.confirmed.as_of),
     }))
