@@ -73,6 +73,7 @@ pub(crate) fn of(
     }
     if matches!(request, Request::Patch(_) | Request::ChangeDriver(_)) {
         lines.extend(side_effects(
+            state,
             node,
             patch.as_array().map_or(&[], Vec::as_slice),
             provided,
@@ -86,7 +87,12 @@ pub(crate) fn of(
 
 /// Returns a line for each value that a patch removes without naming it, and for an erasure that
 /// it starts.
-fn side_effects(node: &NodeRecord, patch: &[Value], provided: Provided) -> Vec<String> {
+fn side_effects(
+    state: &ClusterState,
+    node: &NodeRecord,
+    patch: &[Value],
+    provided: Provided,
+) -> Vec<String> {
     let stored = node.driver_info.to_map();
     let (mut info, mut set) = (stored.clone(), BTreeSet::new());
     let (mut owner, mut lessee) = (node.owner.as_deref(), node.lessee.as_deref());
@@ -121,7 +127,7 @@ fn side_effects(node: &NodeRecord, patch: &[Value], provided: Provided) -> Vec<S
         ),
         false => format!("driver_info/{key} is removed"),
     });
-    let lost = lost_at_handover(node, owner, lessee).into_iter();
+    let lost = lost_at_handover(state, node, owner, lessee).into_iter();
     let lost = lost.map(|path| {
         format!(
             "{} is removed with its project",

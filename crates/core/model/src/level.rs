@@ -202,6 +202,9 @@ features! {
         RaidMembers,
         /// A node stores whose data its disks hold, and they are erased between projects.
         Holders,
+        /// The ramdisk images of a former project are removed, and its running agent gets no
+        /// further work. Rescue images have authors.
+        FormerProjectRamdisks,
     }
 }
 

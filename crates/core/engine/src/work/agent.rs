@@ -84,7 +84,7 @@ pub(super) fn revoke_if_stale(view: NodeView<'_>) -> Vec<NodeChange> {
     let fast_track = view.context.settings.fast_track.zip(view.last_heartbeat);
     let is_alive = view.node.power_state == Some(PowerState::On)
         && fast_track.is_some_and(|(max, called)| view.context.now.since(called) < max);
-    let is_reusable = is_alive && Ramdisk::of(view.node).is_some_and(|one| !one.is_restored());
+    let is_reusable = is_alive && Ramdisk::of(view.node).is_some_and(|one| one.is_reusable());
     if is_reusable {
         Vec::new()
     } else {

@@ -427,7 +427,7 @@ impl Entry<'_> {
         if handover::leaves_medium(old, new) {
             new.unfinished.eject = true;
         }
-        let paths = handover::forget_values(old, new);
+        let paths = handover::forget_values(self.state, old, new);
         if !paths.is_empty() {
             let text = format!(
                 "Removed what a former project had set: {}.",

@@ -70,6 +70,9 @@ const MACHINE_KEYS: [&str; 6] = [
     "kernel_append_params",
 ];
 
+/// Keys of `driver_info` that name the ramdisk of a rescue.
+pub(super) const RESCUE_KEYS: [&str; 3] = ["rescue_kernel", "rescue_ramdisk", "rescue_iso"];
+
 /// The key of the credentials for a container registry, in `instance_info` and in `driver_info`.
 const PULL_SECRET: &str = "image_pull_secret";
 
@@ -117,7 +120,7 @@ fn values_in(field: &str, info: &Json, keys: &[&str]) -> Values {
 
 pub(super) fn node_values(node: &NodeRecord) -> Values {
     let others = ["cleaning_runbook", "external_http_url", PULL_SECRET];
-    let keys = [&NETWORK_KEYS[..], &MACHINE_KEYS, &others].concat();
+    let keys = [&NETWORK_KEYS[..], &MACHINE_KEYS, &RESCUE_KEYS, &others].concat();
     let mut all = values_in("driver_info", &node.driver_info, &keys);
     all.extend(values_in(
         "instance_info",
@@ -329,7 +332,11 @@ pub(crate) fn is_of_former_project(node: &NodeRecord, connector: &Object) -> boo
 
 /// Returns the paths of the values whose author is no longer the node's owner or lessee.
 pub(super) fn of_former_projects(node: &NodeRecord) -> Vec<String> {
-    let (authors, values) = (Authors::of_node(node), node_values(node));
+    let authors = Authors::of_node(node);
+    if authors.0.values().all(|author| author.project.is_none()) {
+        return Vec::new();
+    }
+    let values = node_values(node);
     let is_former = |path: &&String| {
         let author = authors.get(&values, path);
         author.is_some_and(|by| tenant(node, by) == Tenant::nobody())

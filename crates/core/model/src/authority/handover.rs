@@ -1,18 +1,26 @@
 //! Removes a project's data from a node when that project stops being the node's owner or lessee.
 
 use super::authors::{self, ADDRESSES, Authors, FILES_URL, node_values};
+use super::reserved::BOOT_FILE_KEYS;
 use crate::json::Json;
+use crate::level::Feature;
 use crate::nic;
 use crate::node::edit::NodeEdit;
 use crate::node::kept::Kept;
 use crate::node::provision::ProvisionState;
 use crate::node::ramdisk;
 use crate::node::record::NodeRecord;
+use crate::state::ClusterState;
 use serde_json::Value;
 
 /// The values of `driver_info` that end with their author's tenure. The configuration has a
 /// default for each, so the node works without them.
 const BOOT_SETTINGS: [&str; 2] = ["driver_info/kernel_append_params", FILES_URL];
+
+fn is_ramdisk_image(path: &str) -> bool {
+    let key = path.strip_prefix("driver_info/");
+    key.is_some_and(|key| BOOT_FILE_KEYS.contains(&key))
+}
 
 fn has_left(project: Option<&str>, new: &NodeRecord) -> bool {
     project.is_some() && ![new.owner.as_deref(), new.lessee.as_deref()].contains(&project)
@@ -62,16 +70,29 @@ pub(super) fn forget_instance_info(old: &NodeRecord, new: &NodeRecord) -> Option
 /// returns their paths. What an instance needs stays until the instance is gone.
 ///
 /// This runs in `apply`, so a change of the result needs a new feature level.
-pub(crate) fn forget_values(old: &NodeRecord, new: &mut NodeRecord) -> Vec<String> {
+pub(crate) fn forget_values(
+    state: &ClusterState,
+    old: &NodeRecord,
+    new: &mut NodeRecord,
+) -> Vec<String> {
     let is_vacant = new.provision_state.is_vacant();
     let is_vacated = is_vacant && !old.provision_state.is_vacant();
     let is_released = is_vacant && old.instance_uuid.is_some() && new.instance_uuid.is_none();
-    if !loses_project(old, new) && !is_vacated && !is_released {
+    let is_handover = loses_project(old, new) || is_vacated || is_released;
+    let ends_ramdisks = state.has(Feature::FormerProjectRamdisks);
+    // The project can have left at a feature level that kept its images.
+    let (from, to) = (old.provision_state, new.provision_state);
+    let begins_work = ends_ramdisks && from != to && (from.is_stable() || from.is_failed());
+    if !is_handover && !begins_work {
         return Vec::new();
     }
     let mut paths = authors::of_former_projects(new);
     paths.retain(|path| {
-        if BOOT_SETTINGS.contains(&path.as_str()) {
+        if is_ramdisk_image(path) {
+            ends_ramdisks
+        } else if !is_handover {
+            false
+        } else if BOOT_SETTINGS.contains(&path.as_str()) {
             // A live instance uses these settings whenever it starts.
             is_vacant || !ramdisk::is_live(new)
         } else if ADDRESSES.contains(&path.as_str()) {
@@ -88,6 +109,12 @@ pub(crate) fn forget_values(old: &NodeRecord, new: &mut NodeRecord) -> Vec<Strin
         let left = node_values(new);
         let authors = Authors::of_node(new).after(&left, &left, None);
         authors.into_edit().apply(new);
+    }
+    // An owner can have booted its own ramdisk, and have removed the keys afterwards.
+    let has_chosen_ramdisk = has_left(old.owner.as_deref(), new)
+        || paths.iter().any(|path| path.starts_with("driver_info/"));
+    if ends_ramdisks && has_chosen_ramdisk {
+        ramdisk::mark_of_former_project(new);
     }
     paths
 }

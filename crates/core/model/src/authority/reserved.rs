@@ -42,7 +42,7 @@ impl Reserved {
 }
 
 /// Keys of `driver_info` that name files which the conductor fetches for the machine.
-const BOOT_FILE_KEYS: [&str; 6] = [
+pub(super) const BOOT_FILE_KEYS: [&str; 6] = [
     "deploy_kernel",
     "deploy_ramdisk",
     "deploy_iso",

@@ -211,6 +211,9 @@ struct Boot {
     /// The machine has booted another ramdisk before this one, so it runs no system.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     follows_ramdisk: bool,
+    /// A project that has lost the node since may have chosen this ramdisk.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_of_former_project: bool,
 }
 
 /// The ramdisk of a node. This state exists from just before the machine boots the ramdisk until
@@ -254,11 +257,20 @@ pub fn leave(node: &mut NodeRecord) {
 
 /// Records that the state of the node's ramdisk, if there is one, comes from a backup.
 pub(crate) fn mark_restored(node: &mut NodeRecord) {
+    edit_boot(node, |boot| boot.is_restored = true);
+}
+
+/// Records that a former project may have chosen the node's ramdisk, if there is one.
+pub(crate) fn mark_of_former_project(node: &mut NodeRecord) {
+    edit_boot(node, |boot| boot.is_of_former_project = true);
+}
+
+fn edit_boot(node: &mut NodeRecord, edit: impl FnOnce(&mut Boot)) {
     let Some(Ramdisk { mut boot, .. }) = Ramdisk::of(node) else {
         return;
     };
     let mut info = node.driver_internal_info.to_map();
-    boot.is_restored = true;
+    edit(&mut boot);
     boot.write(&mut info);
     node.driver_internal_info = Json::from_map(&info);
 }
@@ -345,11 +357,12 @@ impl Ramdisk {
         self.boot.steps_run
     }
 
-    /// Whether this state comes from a backup. New work must not use that agent: it would take the
-    /// results of steps that ran after the backup for its own.
+    /// Whether new work may use this agent. After a restore, the work would take the results of
+    /// steps that ran after the backup for its own. A former project's agent must get nothing of
+    /// the next project.
     #[must_use]
-    pub const fn is_restored(&self) -> bool {
-        self.boot.is_restored
+    pub const fn is_reusable(&self) -> bool {
+        !self.boot.is_restored && !self.boot.is_of_former_project
     }
 
     /// Whether the machine has booted another ramdisk before this one, and so runs no system.

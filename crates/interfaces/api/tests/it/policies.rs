@@ -62,6 +62,14 @@ pub(crate) async fn world_with_policy_and_options(
     rules: &str,
     change: impl FnOnce(&mut ApiOptions),
 ) -> World {
+    world_at_level(baton_model::level::LEVEL, rules, change).await
+}
+
+pub(crate) async fn world_at_level(
+    level: u32,
+    rules: &str,
+    change: impl FnOnce(&mut ApiOptions),
+) -> World {
     let keystone = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = keystone.local_addr().expect("bound");
     tokio::spawn(async move {
@@ -74,7 +82,7 @@ pub(crate) async fn world_with_policy_and_options(
     let mut config = Config::load(None, &Environment::empty()).expect("valid");
     config.oslo_policy.policy_file = Some(file.path().to_owned());
     let policy = Policy::load(&config).expect("good rules");
-    World::with_policy(policy, |options| {
+    World::at_level(level, policy, |options| {
         options.auth = Auth::Keystone(KeystoneSection {
             auth_url: Some(format!("http://{address}")),
             ..KeystoneSection::default()

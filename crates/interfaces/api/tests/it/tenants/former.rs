@@ -1,11 +1,14 @@
 //! Tests which values end with the tenure of the project that has written them.
 
 use super::{ADMIN, BLUE, Machine, RED, Site, TO_AVAILABLE};
+use crate::policies::world_at_level;
 use baton_model::command::{Command, EditNode, NodeChange};
+use baton_model::json::Json;
 use baton_model::nic;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::kept::Kept;
 use baton_model::node::provision::Verb;
+use baton_model::node::ramdisk::Ramdisk;
 use serde_json::{Value, json};
 
 /// Returns an available machine that `red` owns and `blue` leases.
@@ -138,4 +141,78 @@ async fn the_kernel_parameters_of_a_former_lessee_end_with_the_reservation() {
         edits: vec![NodeEdit::InstanceUuid(None)],
     }));
     assert_eq!(stored(), json!({"image_source": "a"}));
+}
+
+const GLANCE_ID: &str = "00000000-0000-4000-8000-000000000003";
+
+const IMAGES: [&str; 6] = [
+    "deploy_kernel",
+    "deploy_ramdisk",
+    "deploy_iso",
+    "rescue_kernel",
+    "rescue_ramdisk",
+    "rescue_iso",
+];
+
+fn has_images(site: &Site, node: &Machine) -> [bool; 6] {
+    let info = site.record(node).driver_info.to_map();
+    IMAGES.map(|key| info.contains_key(key))
+}
+
+#[tokio::test]
+async fn the_ramdisk_images_of_an_owner_end_also_under_an_instance() {
+    for (author, lessee, is_active, stays) in [
+        (RED, "blue", false, false),
+        (RED, "blue", true, false),
+        (RED, "red", false, true),
+        (ADMIN, "blue", false, true),
+    ] {
+        let site = Site::new().await;
+        let node = leased(&site).await;
+        for key in IMAGES {
+            let path = format!("driver_info/{key}");
+            set(&site, author, &node, &path, json!(GLANCE_ID)).await;
+        }
+        if is_active {
+            site.advance(&node, &[Verb::Deploy, Verb::Done]);
+        }
+        set(&site, ADMIN, &node, "lessee", json!(lessee)).await;
+        assert_eq!(has_images(&site, &node), [true; 6]);
+        set(&site, ADMIN, &node, "owner", json!("green")).await;
+        assert_eq!(has_images(&site, &node), [stays; 6], "{author} {lessee}");
+    }
+}
+
+#[tokio::test]
+async fn the_running_agent_of_a_former_owner_gets_no_further_work() {
+    for (field, is_reusable) in [("owner", false), ("lessee", true)] {
+        let site = Site::new().await;
+        let node = leased(&site).await;
+        let boot = Json::parse(r#"{"agent_secret_token": "a", "agent_boot": {}}"#);
+        let boot = NodeChange::InternalInfo(boot.expect("an object"));
+        site.0.cluster.act(node.id, vec![boot]);
+        set(&site, ADMIN, &node, field, json!("green")).await;
+        let ramdisk = Ramdisk::of(&site.record(&node)).expect("it still runs");
+        assert_eq!(ramdisk.is_reusable(), is_reusable, "{field}");
+    }
+}
+
+#[tokio::test]
+async fn images_that_level_8_has_kept_end_when_work_begins() {
+    let world = world_at_level(8, "{}", |options| {
+        (options.provided.networks, options.provided.images) = (true, true);
+    });
+    let site = Site(world.await);
+    let node = leased(&site).await;
+    for key in IMAGES {
+        let path = format!("driver_info/{key}");
+        set(&site, RED, &node, &path, json!(GLANCE_ID)).await;
+    }
+    set(&site, ADMIN, &node, "owner", json!("green")).await;
+    assert_eq!(has_images(&site, &node), [true; 6]);
+    site.0.cluster.apply(Command::RaiseLevel(9));
+    site.advance(&node, &[Verb::Deploy]);
+    // The authors of rescue images were not stored.
+    let expected = IMAGES.map(|key| key.starts_with("rescue"));
+    assert_eq!(has_images(&site, &node), expected);
 }
