@@ -97,8 +97,8 @@ fn token_for(
     }
 }
 
-/// `GET /v1/lookup`: returns the node of the agent's machine. Only the first lookup gets the agent
-/// token.
+/// `GET /v1/lookup`: returns the node of the agent's machine. Only the first lookup after the
+/// machine's restart gets the agent token.
 pub(crate) async fn lookup(cluster: Handle, origin: Origin, call: Call) -> Result<Reply, ApiError> {
     call.query.only(&["addresses", "node_uuid"])?;
     let macs: Vec<String> = call
@@ -116,6 +116,11 @@ pub(crate) async fn lookup(cluster: Handle, origin: Origin, call: Call) -> Resul
     }
     cluster.fresh().await?;
     let node = find(&cluster, uuid, &macs).map_err(|refusal| refuse(&cluster, origin, refusal))?;
+    // Until the restart is over, only an agent of earlier work can run in the machine. A new agent
+    // that is quicker than the BMC's report of the power state repeats its lookup after a 404.
+    if token_to_give(&node).is_some() && Ramdisk::is_booting(&node) && !Ramdisk::is_awaited(&node) {
+        return Err(resource_not_found());
+    }
     let token = token_for(&cluster, origin, &call, &node).unwrap_or_else(|reason| {
         Refusal::of(&node, reason).report(&cluster, origin);
         None
@@ -128,7 +133,7 @@ pub(crate) async fn lookup(cluster: Handle, origin: Origin, call: Call) -> Resul
             .change(None, format!("node {id}"), || {
                 let node = cluster.state().node(id).cloned();
                 let node = node
-                    .filter(|node| token_to_give(node).is_some())
+                    .filter(|node| token_to_give(node) == token)
                     .ok_or_else(resource_not_found)?;
                 Ok(edited(&node, vec![NodeEdit::TokenGiven]))
             })

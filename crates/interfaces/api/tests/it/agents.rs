@@ -243,6 +243,34 @@ async fn each_refusal_is_reported_once_and_changes_no_record() {
 }
 
 #[tokio::test]
+async fn no_agent_gets_the_token_before_the_machine_is_restarted() {
+    use Verb::{Clean, Deploy, Done, Inspect, Manage, Provide, Rescue, Resume, Wait};
+    let change = |&verb: &Verb| NodeChange::Provision { verb, target: None };
+    for verbs in [
+        &[Inspect][..],
+        &[Clean],
+        &[Provide, Done, Deploy],
+        &[Provide, Done, Deploy, Done, Rescue],
+        // A second boot.
+        &[Inspect, Wait, Resume],
+    ] {
+        let world = World::new();
+        let node = world.enroll("one").await;
+        let boot = Json::parse(r#"{"agent_secret_token": "right", "agent_boot": {}}"#);
+        let mut changes = Vec::from_iter([Manage, Done].iter().chain(verbs).map(change));
+        changes.push(NodeChange::InternalInfo(boot.expect("an object")));
+        world.cluster.act(node, changes);
+        let lookup = format!("/v1/lookup?node_uuid={node}");
+        world.get(&lookup).await.expect(404);
+        assert_eq!(reports(&world, node).await, [""; 0], "{verbs:?}");
+
+        world.cluster.act(node, vec![change(&Wait)]);
+        let found = world.get(&lookup).await.expect(200).json();
+        assert_eq!(found["config"]["agent_token"], "right", "{verbs:?}");
+    }
+}
+
+#[tokio::test]
 async fn an_agent_outside_the_networks_of_agents_is_reported() {
     let world = World::with(|options| options.agent_networks = vec!["192.0.2.0/24".to_owned()]);
     for (bmc, is_lookup) in [("192.0.2.1", true), ("192.0.2.2", false)] {
