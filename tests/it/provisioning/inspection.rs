@@ -234,3 +234,38 @@ fn a_node_without_ports_gets_them_from_an_inspection_and_can_be_deployed() {
     assert_eq!(dev.nodes(1).len(), 2);
     dev.stop();
 }
+
+#[test]
+#[ignore = "needs programs"]
+fn only_the_uuid_of_a_node_without_ports_gets_the_ramdisk() {
+    let data = tempfile::tempdir().unwrap();
+    let options = [
+        ("BATON__AUTO_DISCOVERY__ENABLED", "false"),
+        // The simulated agent is refused, so the node keeps waiting.
+        ("BATON__DEPLOY__AGENT_NETWORKS", "192.0.2.0/24"),
+    ];
+    let dev = Dev::start_configured(2, data.path(), &["--conductors", "1"], &options);
+    let mut client = Client::start(&dev, 1);
+    let name = inspectable(&dev, &mut client, "ipxe");
+    for port in ports(&dev, 1, &name) {
+        client.run(&["port", "delete", port["uuid"].as_str().unwrap()]);
+    }
+    client.run(&["node", "inspect", &name]);
+    reaches(&dev, 1, &name, "inspect wait");
+    let number = dev.machine(&name)["machine"].as_u64().unwrap();
+    for (uuid, is_served) in [
+        (format!("6261746f-6e2d-4073-696d-8000{number:08x}"), true),
+        (format!("6f746162-2d6e-7340-696d-8000{number:08x}"), true),
+        ("4c4c4544-0042-3510-8052-b4c04f564433".to_owned(), false),
+        (String::new(), false),
+    ] {
+        let files = dev.api(1) + 3;
+        let url =
+            format!("http://127.0.0.1:{files}/machine.ipxe?mac=52-54-00-00-00-99&uuid={uuid}");
+        let mut curl = Command::new("curl");
+        let script = curl.args(["-s", "--noproxy", "*", &url]).output().unwrap();
+        let script = String::from_utf8_lossy(&script.stdout);
+        assert_eq!(script.contains("\nkernel "), is_served, "{uuid}: {script}");
+    }
+    dev.stop();
+}

@@ -7,6 +7,8 @@ use crate::authority::authors::project_controls_inspection;
 use crate::env::Clock;
 use crate::ids::{NodeId, RequestId, Revision};
 use crate::inspection::report::is_inspecting;
+use crate::level::Feature;
+use crate::machine::SystemUuid;
 use crate::node::ramdisk::{BootMethod, Ramdisk};
 use crate::node::record::NodeRecord;
 use crate::port::BoxFuture;
@@ -41,6 +43,8 @@ impl BootReport {
         let subject = match self.kind {
             EntryKind::NotServed => "baton could not serve a boot file",
             EntryKind::UnknownMachine => "an unknown machine requested a boot script",
+            EntryKind::UnexpectedMachine => "baton refused a machine without a port",
+            EntryKind::ExpectedMachine => "the machine fetched the iPXE script",
             EntryKind::UnknownAgent => "baton refused the deploy agent of an unknown machine",
             _ => "baton refused the deploy agent",
         };
@@ -96,14 +100,29 @@ impl BootReporter {
 }
 
 /// Whether the node is inspected over the network and has no port. Its machine is then unknown to
-/// baton until the agent reports the address of its BMC. Meanwhile every unknown machine gets the
-/// ramdisk, so a project must not be able to cause this.
+/// baton until the agent reports the address of its BMC. Meanwhile other unknown machines can get
+/// the ramdisk, so a project must not be able to cause this.
 #[must_use]
 pub fn is_found_by_bmc(state: &ClusterState, node: &NodeRecord) -> bool {
     is_inspecting(node)
         && BootMethod::of(node) == Some(BootMethod::Network)
         && !has_port(state, node)
         && !project_controls_inspection(node)
+}
+
+/// Returns the nodes without ports whose machines are booting now.
+pub fn booting_without_ports(state: &ClusterState) -> impl Iterator<Item = &Arc<NodeRecord>> {
+    let nodes = state.expecting_agents();
+    nodes.filter(|node| Ramdisk::is_booting(node) && is_found_by_bmc(state, node))
+}
+
+/// Returns the UUID that an unknown machine needs to get the ramdisk for this node without ports;
+/// `None` if each machine gets it.
+#[must_use]
+pub fn expected_uuid(state: &ClusterState, node: &NodeRecord) -> Option<SystemUuid> {
+    let uuid = node.system_uuid().filter(|uuid| !uuid.is_placeholder())?;
+    let serves_any = Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.serves_any_machine());
+    (state.has(Feature::ExpectedMachines) && !serves_any).then_some(uuid)
 }
 
 /// Whether the node has a port that identifies its machine.

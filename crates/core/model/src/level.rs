@@ -197,6 +197,9 @@ features! {
         /// A node stores its remote disks, the WWNs of its volumes, the hints and the array with
         /// which its system was written, and whether it has had an instance.
         DiskPlans,
+        /// An inspection without ports serves only the machine with the node's UUID. An older
+        /// conductor would not boot a machine again that has another one.
+        ExpectedMachines,
         /// Each cleaning that overwrites takes software RAID apart. An older conductor could drop
         /// the step that creates it again.
         RaidMembers,

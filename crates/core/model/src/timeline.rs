@@ -1,6 +1,7 @@
 //! The entries of a node's timeline: what was done to its machine, and what any conductor has
 //! observed about it.
 
+use crate::level::Since;
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;
 use std::net::IpAddr;
@@ -69,6 +70,13 @@ pub enum EntryKind {
     UnknownMachine,
     /// A refused request that matches no node. It goes to all booting nodes.
     UnknownAgent,
+    /// An unknown machine got no ramdisk because of its UUID. It goes to all booting nodes without
+    /// ports.
+    #[serde(serialize_with = "Since::<9>::unit_variant")]
+    UnexpectedMachine,
+    /// A machine with the UUID of this node without ports has got its boot script.
+    #[serde(serialize_with = "Since::<9>::unit_variant")]
+    ExpectedMachine,
 }
 
 /// One entry, shown as `subject: details`.

@@ -10,12 +10,12 @@ use baton_model::object::volume::Iscsi;
 /// The first script, whose URL every machine gets from DHCP. The script requests the machine's own
 /// script and sends the MAC addresses of all NICs, because the NIC that the machine booted from is
 /// not always registered as a port of the node. For a NIC that does not exist, iPXE sends an empty
-/// address.
+/// address. The UUID, from SMBIOS, tells the machine of a node without ports from others.
 pub(crate) const FIRST: &str = "\
 #!ipxe
 set tries:int32 0
 :ask
-chain --replace machine.ipxe?mac=${mac:hexhyp}&mac=${net0/mac:hexhyp}&mac=${net1/mac:hexhyp}&mac=${net2/mac:hexhyp}&mac=${net3/mac:hexhyp}&mac=${net4/mac:hexhyp}&mac=${net5/mac:hexhyp}&mac=${net6/mac:hexhyp}&mac=${net7/mac:hexhyp}&arch=${buildarch} ||
+chain --replace machine.ipxe?mac=${mac:hexhyp}&mac=${net0/mac:hexhyp}&mac=${net1/mac:hexhyp}&mac=${net2/mac:hexhyp}&mac=${net3/mac:hexhyp}&mac=${net4/mac:hexhyp}&mac=${net5/mac:hexhyp}&mac=${net6/mac:hexhyp}&mac=${net7/mac:hexhyp}&arch=${buildarch}&uuid=${uuid} ||
 inc tries
 iseq ${tries} 10 && goto give-up ||
 echo The conductor did not answer, trying again in ${tries} s

@@ -13,11 +13,13 @@ use crate::image::ImageRules;
 use crate::serve::{Attempt, Attempts, NetworkData};
 use crate::signing::sign;
 use baton_config::sections::{CollectLogs, DeploySection};
-use baton_model::boot_report::{BootReport, BootReporter, is_found_by_bmc, list_macs};
+use baton_model::boot_report::{
+    BootReport, BootReporter, booting_without_ports, expected_uuid, is_found_by_bmc, list_macs,
+};
 use baton_model::hardware::{NetworkInterface, StorageInterface};
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
-use baton_model::machine::{FirmwareFile, FirmwareSource, Flow};
+use baton_model::machine::{FirmwareFile, FirmwareSource, Flow, SystemUuid};
 use baton_model::node::architecture::ARM64;
 use baton_model::node::jobs;
 use baton_model::node::live::Served;
@@ -165,13 +167,44 @@ impl Records {
         })
     }
 
-    /// Whether unknown machines boot the agent: for discovery, or because one of them belongs to a
-    /// node without ports that is being inspected.
+    /// Whether unknown machines may boot the agent: for discovery, or because one of them belongs
+    /// to a node without ports that is being inspected.
     pub(super) fn boots_unknown(&self) -> bool {
+        self.options.discovers || booting_without_ports(&self.state.read()).next().is_some()
+    }
+
+    /// Decides whether the unknown machine with this UUID boots the agent, and tells the nodes
+    /// without ports for which that matters.
+    fn admits_unknown(&self, uuid: Option<SystemUuid>) -> bool {
         let state = self.state.read();
-        let mut nodes = state.expecting_agents();
-        self.options.discovers
-            || nodes.any(|node| Ramdisk::is_booting(node) && is_found_by_bmc(&state, node))
+        let nodes = booting_without_ports(&state).map(|node| (node, expected_uuid(&state, node)));
+        let mut nodes = Vec::from_iter(nodes);
+        let is_admitted = self.options.discovers
+            || nodes
+                .iter()
+                .any(|(_, expected)| expected.is_none() || *expected == uuid);
+        // Projects can read these reports, so they say nothing about the machine.
+        let report = if is_admitted {
+            nodes.retain(|(_, expected)| expected.is_some() && *expected == uuid);
+            BootReport {
+                kind: EntryKind::ExpectedMachine,
+                details: "it has the UUID that the BMC reports".to_owned(),
+                advice: "It now boots the ramdisk",
+            }
+        } else {
+            BootReport {
+                kind: EntryKind::UnexpectedMachine,
+                details: "it has another UUID than the BMC reports".to_owned(),
+                advice: "If it is this node's machine, the second boot serves it",
+            }
+        };
+        for send in nodes
+            .iter()
+            .filter_map(|(node, _)| self.reporter.send(node, &report))
+        {
+            tokio::spawn(send);
+        }
+        is_admitted
     }
 
     /// Returns the boot data for an unknown machine, whose agent then reports the hardware
@@ -325,13 +358,18 @@ impl Attempts for Records {
         self.state.read().node(node).cloned()
     }
 
-    fn find_by_macs(&self, macs: &[Box<str>], is_arm: bool) -> Option<Attempt> {
+    fn find_by_macs(
+        &self,
+        macs: &[Box<str>],
+        is_arm: bool,
+        uuid: Option<SystemUuid>,
+    ) -> Option<Attempt> {
         let found = self.node_of(macs);
         if found.is_none() && !macs.is_empty() {
             let attempt = self
                 .for_unknown(is_arm)
                 .ok()
-                .filter(|_| self.boots_unknown());
+                .filter(|_| self.admits_unknown(uuid));
             let outcome = match attempt {
                 Some(_) => "got the inspection ramdisk",
                 None => "was sent on to its next boot device",

@@ -37,7 +37,7 @@ use crate::need::while_needed;
 use crate::store::{Coding, Stored};
 use crate::web::Web;
 use baton_model::ids::NodeId;
-use baton_model::machine::{FirmwareFile, FirmwareSource, ProvisionError};
+use baton_model::machine::{FirmwareFile, FirmwareSource, ProvisionError, SystemUuid};
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
@@ -98,8 +98,13 @@ pub trait Attempts: Send + Sync {
     fn record(&self, node: NodeId) -> Option<Arc<NodeRecord>>;
     /// Returns the attempt of the node that has a port with one of these MAC addresses
     /// (`aa:bb:cc:dd:ee:ff`), if that node is currently to boot over the network.
-    /// `is_arm` is what iPXE says, and chooses the files for a machine without a node.
-    fn find_by_macs(&self, macs: &[Box<str>], is_arm: bool) -> Option<Attempt>;
+    /// `is_arm` and `uuid` are what iPXE says, and decide about a machine without a port.
+    fn find_by_macs(
+        &self,
+        macs: &[Box<str>],
+        is_arm: bool,
+        uuid: Option<SystemUuid>,
+    ) -> Option<Attempt>;
     /// Returns the iPXE script of the node with one of these addresses, if its instance boots from
     /// the network. `Err` has the reason why the script is not available now.
     fn instance_script(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>>;
@@ -476,7 +481,9 @@ impl Files {
             .map(|mac| mac.to_ascii_lowercase().replace('-', ":").into())
             .collect();
         let is_arm = query.split('&').any(|pair| pair == "arch=arm64");
-        let Some(attempt) = self.attempts.find_by_macs(&macs, is_arm) else {
+        let uuid = query.split('&').find_map(|pair| pair.strip_prefix("uuid="));
+        let uuid = uuid.and_then(SystemUuid::parse);
+        let Some(attempt) = self.attempts.find_by_macs(&macs, is_arm, uuid) else {
             return match self.attempts.instance_script(&macs).await {
                 None => Ok(text(NOTHING_TO_BOOT)),
                 Some(Ok(script)) => Ok(text(script)),

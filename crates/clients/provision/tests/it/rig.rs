@@ -6,7 +6,7 @@ use baton_config::sections::OciSection;
 use baton_model::env::{Clock, Mono};
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
-use baton_model::machine::ProvisionError;
+use baton_model::machine::{ProvisionError, SystemUuid};
 use baton_model::node::record::NodeRecord;
 use baton_model::port::BoxFuture;
 use baton_provision::boot::{BootPreparer, Loaders};
@@ -249,7 +249,7 @@ impl Attempts for SingleNode {
         }))
     }
 
-    fn find_by_macs(&self, macs: &[Box<str>], _: bool) -> Option<Attempt> {
+    fn find_by_macs(&self, macs: &[Box<str>], _: bool, _: Option<SystemUuid>) -> Option<Attempt> {
         self.attempt_if(macs.iter().any(|mac| **mac == *"52:54:00:00:00:01"))
     }
 }

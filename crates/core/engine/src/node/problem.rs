@@ -41,10 +41,16 @@ impl NodeCore {
 
     /// Follows a boot, and logs each of its problems once.
     pub(super) fn watch_boot(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
-        let watch = &mut self.contact.boot;
         if Ramdisk::is_booting(&self.record) {
-            watch.get_or_insert_default().update(&self.record, context);
+            let watch = self.contact.boot.get_or_insert_default();
+            watch.update(&self.record, context);
+            if watch.take_restart(&self.record, context)
+                && let Some(work) = self.phase.take_work_if(|_| true)
+            {
+                self.drive_work(context, work, WorkEvent::BootOverdue, out);
+            }
         }
+        let watch = &mut self.contact.boot;
         let problem = watch.as_deref_mut().and_then(BootWatch::take_unlogged);
         out.extend(problem.map(|problem| Effect::Log(LogEvent::BootProblem { problem })));
     }

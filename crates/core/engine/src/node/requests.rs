@@ -302,6 +302,7 @@ impl NodeCore {
             context,
             reading: self.contact.reading(context.now),
             last_heartbeat: self.contact.last_heartbeat,
+            boot: None,
             password_stage: self.password_stage(),
             taken_over: false,
         });

@@ -6,7 +6,7 @@
 //! token from the record, so its agent can no longer be used. *Work* is an operation that holds the
 //! node's lock, and a *flow* is the work of a cleaning, a deployment or a service.
 
-use super::{Action, LockEntry, Next, NodeView, Rules, by, files, shutdown};
+use super::{Action, BootWatch, LockEntry, Next, NodeView, Rules, by, files, shutdown};
 use baton_model::authority::authors::has_former_medium;
 use baton_model::command::NodeChange;
 use baton_model::hardware::{
@@ -204,6 +204,13 @@ pub(super) fn begin_boot(view: NodeView<'_>, boots: u32) -> Next {
     };
     if Ramdisk::of(node).is_some_and(was_booted) {
         Ramdisk::record_former_ramdisk(&mut info);
+    }
+    // A takeover can repeat the boot that has followed a refusal.
+    let is_repeated = |former: Ramdisk| former.url.is_none() && former.serves_any_machine();
+    if view.boot.is_some_and(BootWatch::may_be_refused)
+        || Ramdisk::of(node).is_some_and(is_repeated)
+    {
+        Ramdisk::serve_any_machine(&mut info);
     }
     let resume = node.provision_state.is_waiting().then(|| by(Verb::Resume));
     let boot = NodeChange::InternalInfo(Json::from_map(&info));

@@ -5,7 +5,7 @@
 use crate::interface::Context;
 use baton_model::env::Mono;
 use baton_model::inspection::report::is_inspecting;
-use baton_model::node::ramdisk::{BootMethod, Ramdisk};
+use baton_model::node::ramdisk::{BOOTS_MAX, BootMethod, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
 use baton_model::timeline::{Entry, EntryKind, Item};
@@ -22,6 +22,10 @@ const LOADING_GAP_MAX: Duration = Duration::from_secs(60);
 /// The most time that downloads add to one wait: a ramdisk of 400 MiB, if 270 machines share
 /// 1 Gbit/s. Without a limit, a BMC that keeps reading its medium would prevent the timeout.
 const LOADING_MAX: Duration = Duration::from_secs(900);
+
+/// A refused machine can be this one, with another UUID than its BMC reports. The second boot
+/// begins this long afterwards, unless a machine with the right UUID calls meanwhile.
+const RESTART_AFTER_REFUSAL: Duration = Duration::from_secs(60);
 
 /// Maximum number of log lines per wait, because callers without a login can cause them. A boot
 /// rarely has more than two problems.
@@ -40,6 +44,20 @@ enum Stage {
     LookedUp,
 }
 
+/// What the UUIDs of unknown machines say about the machine of a node without ports.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Recognition {
+    #[default]
+    Nothing,
+    /// A machine was refused, and none had the UUID. With the time of the second boot, while that
+    /// is planned.
+    Refused(Option<Mono>),
+    /// Like `Refused`, after that time.
+    Overdue,
+    /// A machine with the UUID was served.
+    Served,
+}
+
 /// What is known about one wait for an agent, which includes the second boot.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BootWatch {
@@ -47,6 +65,7 @@ pub(crate) struct BootWatch {
     method: Option<BootMethod>,
     /// Whether the node is inspected without a port, so that its machine's downloads are anonymous.
     is_found_by_bmc: bool,
+    recognition: Recognition,
     /// The furthest stage of all boots.
     stage: Stage,
     /// When the boot becomes overdue.
@@ -71,6 +90,9 @@ impl BootWatch {
         let has = |kind| context.objects.iter().any(|object| object.kind == kind);
         self.method = BootMethod::of(node).or(Some(BootMethod::Network));
         self.is_found_by_bmc = is_inspecting(node) && !has(Kind::Port);
+        if Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.serves_any_machine()) {
+            self.recognition = Recognition::Nothing;
+        }
         if Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.was_looked_up()) {
             self.advance(Stage::LookedUp);
         } else if has(Kind::Report) {
@@ -82,6 +104,31 @@ impl BootWatch {
             let span = context.usual_boot.unwrap_or_default().max(OVERDUE_AFTER);
             self.due.get_or_insert(context.now + span);
         }
+    }
+
+    /// Whether baton may have refused the node's own machine for its UUID.
+    pub(crate) const fn may_be_refused(&self) -> bool {
+        matches!(
+            self.recognition,
+            Recognition::Refused(_) | Recognition::Overdue
+        )
+    }
+
+    /// Plans the second boot after a refusal. Returns `true` once, when that boot is due.
+    pub(crate) fn take_restart(&mut self, node: &NodeRecord, context: Context<'_>) -> bool {
+        let Recognition::Refused(at) = &mut self.recognition else {
+            return false;
+        };
+        // With a usual boot time, the first boot ends soon enough, and not within a self-test.
+        let is_early = context.usual_boot.is_none()
+            && node.provision_state.is_waiting()
+            && Ramdisk::of(node).is_some_and(|one| one.boots() < BOOTS_MAX);
+        *at = is_early.then(|| at.unwrap_or(context.now + RESTART_AFTER_REFUSAL));
+        let is_due = at.is_some_and(|at| at <= context.now);
+        if is_due {
+            self.recognition = Recognition::Overdue;
+        }
+        is_due
     }
 
     /// Takes an observation. Returns whether the timeline should show it.
@@ -114,6 +161,13 @@ impl BootWatch {
                 }
                 return false;
             }
+            EntryKind::UnexpectedMachine => {
+                if self.recognition == Recognition::Nothing {
+                    self.recognition = Recognition::Refused(None);
+                }
+                return false;
+            }
+            EntryKind::ExpectedMachine => self.recognition = Recognition::Served,
             Fetched { item, is_complete } => match (item, is_complete) {
                 (Item::Script, _) => self.advance(Stage::Script),
                 (Item::Kernel, true) => self.advance(Stage::Kernel),
@@ -145,9 +199,13 @@ impl BootWatch {
         (self.due, self.is_overdue) = (None, true);
     }
 
-    /// Returns when [`Self::update`] has to be called.
-    pub(crate) const fn due(&self) -> Option<Mono> {
-        self.due
+    /// Returns when [`Self::update`] and [`Self::take_restart`] have to be called.
+    pub(crate) fn due(&self) -> Option<Mono> {
+        let restart = match self.recognition {
+            Recognition::Refused(at) => at,
+            _ => None,
+        };
+        self.due.into_iter().chain(restart).min()
     }
 
     /// Returns what is missing, and what to check if it stays so.
@@ -160,6 +218,10 @@ impl BootWatch {
             (Stage::Nothing, Some(BootMethod::Http)) => (
                 "the machine has not fetched the boot ISO",
                 "Check that its firmware boots over HTTP, gets an IP address, and reaches `http_url` of [deploy]",
+            ),
+            (Stage::Nothing, _) if self.may_be_refused() => (
+                "no machine with the UUID that the BMC reports has requested its boot script",
+                "The second boot serves every unknown machine. If that does not help, check the console, or create a port for the machine",
             ),
             (Stage::Nothing, _) if self.is_found_by_bmc && self.unknown.is_some() => (
                 "no deploy agent has reported the address of this node's BMC",

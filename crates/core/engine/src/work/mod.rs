@@ -345,6 +345,8 @@ pub(super) struct NodeView<'a> {
     pub(super) reading: Option<PowerReading>,
     /// When the deploy agent sent its last heartbeat.
     pub(super) last_heartbeat: Option<Mono>,
+    /// What is known about the running boot of the ramdisk.
+    pub(super) boot: Option<&'a BootWatch>,
     /// The stage of a password change, which the record shows only after the next commit.
     pub(super) password_stage: Option<Stage>,
     /// Whether a previous lock holder has begun the work, or its progress is uncertain for another

@@ -388,6 +388,7 @@ mod tests {
         let view = NodeView {
             node: &node,
             password_stage: None,
+            boot: None,
             context: Context {
                 now: Mono(0),
                 wall: WallMs(0),

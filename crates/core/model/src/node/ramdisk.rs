@@ -211,6 +211,9 @@ struct Boot {
     /// The machine has booted another ramdisk before this one, so it runs no system.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     follows_ramdisk: bool,
+    /// Each unknown machine gets this ramdisk, whatever its UUID.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    serves_any_machine: bool,
     /// A project that has lost the node since may have chosen this ramdisk.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_of_former_project: bool,
@@ -371,6 +374,13 @@ impl Ramdisk {
         self.boot.follows_ramdisk
     }
 
+    /// Whether each unknown machine gets this ramdisk, because the machine of the node may have
+    /// another UUID than its BMC reports.
+    #[must_use]
+    pub const fn serves_any_machine(&self) -> bool {
+        self.boot.serves_any_machine
+    }
+
     /// Returns the versions of the agent's hardware managers, if the agent has listed its steps for
     /// `flow`.
     pub fn listed(&self, flow: Flow) -> Option<&Json> {
@@ -393,11 +403,12 @@ impl Ramdisk {
 
     /// Stores in `info` that its boot [follows another ramdisk](Self::follows_ramdisk).
     pub fn record_former_ramdisk(info: &mut Map<String, Value>) {
-        let boot = info.get(BOOT).and_then(|boot| Boot::deserialize(boot).ok());
-        if let Some(mut boot) = boot {
-            boot.follows_ramdisk = true;
-            boot.write(info);
-        }
+        Boot::edit(info, |boot| boot.follows_ramdisk = true);
+    }
+
+    /// Stores in `info` that its boot [serves any machine](Self::serves_any_machine).
+    pub fn serve_any_machine(info: &mut Map<String, Value>) {
+        Boot::edit(info, |boot| boot.serves_any_machine = true);
     }
 
     /// Stores the agent's heartbeat in `info`.
@@ -474,6 +485,13 @@ impl Ramdisk {
 pub const NO_TOKEN: &str = "Invalid or missing agent token received.";
 
 impl Boot {
+    fn edit(info: &mut Map<String, Value>, edit: impl FnOnce(&mut Self)) {
+        if let Some(mut boot) = info.get(BOOT).and_then(|boot| Self::deserialize(boot).ok()) {
+            edit(&mut boot);
+            boot.write(info);
+        }
+    }
+
     fn write(&self, info: &mut Map<String, Value>) {
         let value = serde_json::to_value(self).unwrap_or_default();
         info.insert(BOOT.to_owned(), value);

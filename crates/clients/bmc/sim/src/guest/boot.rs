@@ -126,16 +126,16 @@ enum Target {
 }
 
 /// Boots as iPXE does: the initial script chains to the machine's own script, which names the
-/// kernel and the ramdisk. A failed download is retried.
+/// kernel and the ramdisk. `query` describes the machine. A failed download is retried.
 pub(super) async fn from_network(
     scripts: &[String],
-    macs: &[String],
+    query: &str,
     loading: &Semaphore,
 ) -> Result<Kernel, String> {
     let mut attempt = 1;
     loop {
         let permit = loading.acquire().await;
-        let target = load(scripts, macs).await;
+        let target = load(scripts, query).await;
         drop(permit);
         match target {
             Ok(Target::Kernel(kernel)) => return Ok(kernel),
@@ -149,12 +149,12 @@ pub(super) async fn from_network(
 }
 
 /// Runs the initial script of the first server that responds.
-async fn load(scripts: &[String], macs: &[String]) -> Result<Target, String> {
+async fn load(scripts: &[String], query: &str) -> Result<Target, String> {
     let mut problem = "no DHCP server names a script".to_owned();
     for limit in [FIRST_TRY, REQUEST_TIMEOUT] {
         for first in scripts {
             match tokio::time::timeout(limit, get(first)).await {
-                Ok(Ok(_)) => return chained(first, macs).await,
+                Ok(Ok(_)) => return chained(first, query).await,
                 Ok(Err(error)) => problem = error,
                 Err(_) => problem = format!("{first}: no answer"),
             }
@@ -174,13 +174,9 @@ fn iso_of(script: &str) -> Option<String> {
     String::from_utf8(bytes.collect::<Option<_>>()?).ok()
 }
 
-async fn chained(first: &str, macs: &[String]) -> Result<Target, String> {
+async fn chained(first: &str, query: &str) -> Result<Target, String> {
     let folder = first.rsplit_once('/').map_or(first, |(folder, _)| folder);
-    let macs: Vec<String> = macs
-        .iter()
-        .map(|mac| format!("mac={}", mac.replace(':', "-")))
-        .collect();
-    let url = format!("{folder}/machine.ipxe?{}", macs.join("&"));
+    let url = format!("{folder}/machine.ipxe?{query}");
     let script = get(&url).await?;
     let script = String::from_utf8_lossy(&script).into_owned();
     if let Some(iso) = iso_of(&script) {

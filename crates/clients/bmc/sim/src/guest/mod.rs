@@ -124,6 +124,22 @@ impl Guest {
         ports.chain(self.hardware.usb_mac(self.number)).collect()
     }
 
+    /// Returns what iPXE says about the machine. It names the port from which it has booted first.
+    fn ipxe_query(&self) -> String {
+        let (mut macs, cabled) = (self.macs(), self.hardware.cabled_mac(self.number));
+        macs.sort_by_key(|mac| *mac != cabled);
+        let macs = macs
+            .iter()
+            .map(|mac| format!("mac={}", mac.replace(':', "-")));
+        Vec::from_iter(macs.chain([format!("uuid={}", self.uuid())])).join("&")
+    }
+
+    /// Returns the UUID in the machine's firmware, which its BMC reports too.
+    fn uuid(&self) -> uuid::Uuid {
+        let guid = self.shared.bmc(self.number).map(|bmc| bmc.core.guid());
+        uuid::Uuid::from_bytes(guid.unwrap_or_default())
+    }
+
     /// Adds an event to the machine's activity log.
     fn record(&self, event: Event) {
         let now = self.shared.now();
@@ -168,12 +184,7 @@ impl Guest {
         };
         let kernel = match &source {
             BootSource::Media(image) => boot::from_medium(image, loading).await?,
-            BootSource::Network => {
-                // iPXE names the port from which it has booted first.
-                let (mut macs, cabled) = (self.macs(), self.hardware.cabled_mac(self.number));
-                macs.sort_by_key(|mac| *mac != cabled);
-                boot::from_network(scripts, &macs, loading).await?
-            }
+            BootSource::Network => boot::from_network(scripts, &self.ipxe_query(), loading).await?,
         };
         agent::run(self, &kernel, address, version, step, tls).await
     }
@@ -212,6 +223,7 @@ impl Guest {
             .arg(self.number.to_string())
             .arg(self.hardware.cabled_mac(self.number))
             .arg(source)
+            .env("SYSTEM_UUID", self.uuid().to_string())
             .stdin(Stdio::null())
             .kill_on_drop(true)
             .spawn()

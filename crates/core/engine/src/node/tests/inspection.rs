@@ -447,3 +447,40 @@ fn a_bmc_that_knows_one_card_and_no_address_deletes_no_port() {
         (ProvisionState::Manageable, 2)
     );
 }
+
+#[test]
+fn a_second_boot_serves_any_machine_only_after_a_refusal_and_begins_soon() {
+    use baton_model::node::ramdisk::Ramdisk;
+    use baton_model::timeline::Entry;
+    use baton_model::timeline::EntryKind::{ExpectedMachine, UnexpectedMachine};
+    for (reports, usual_s, restart_s, serves_any) in [
+        (&[][..], None, 900, false),
+        (&[UnexpectedMachine], None, 70, true),
+        (&[UnexpectedMachine], Some(200), 260, true),
+        (&[UnexpectedMachine, ExpectedMachine], None, 900, false),
+        (&[ExpectedMachine, UnexpectedMachine], None, 900, false),
+    ] {
+        let mut world = World::with_agent(|_| {});
+        world.usual_boot = usual_s.map(Duration::from_secs);
+        let boot = |world: &World| {
+            let ramdisk = Ramdisk::of(world.record()).expect("a boot");
+            (ramdisk.boots(), ramdisk.serves_any_machine())
+        };
+        world.inspect();
+        world.advance(Duration::from_secs(10));
+        for kind in reports {
+            world.request(8, NodeRequest::Observed(Entry::new(*kind, "a", "b")));
+        }
+        world.advance(Duration::from_secs(restart_s - 20));
+        assert_eq!(boot(&world), (1, false), "{reports:?}");
+        world.advance(Duration::from_secs(30));
+        assert_eq!(boot(&world), (2, serves_any), "{reports:?}");
+
+        world.rebuild();
+        world.advance(Duration::from_secs(100));
+        assert_eq!(boot(&world).1, serves_any, "after a takeover: {reports:?}");
+        world.send_heartbeat();
+        world.advance(Duration::from_secs(5));
+        assert_eq!(world.state(), ProvisionState::Manageable, "{reports:?}");
+    }
+}

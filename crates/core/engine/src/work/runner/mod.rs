@@ -106,6 +106,8 @@ pub(crate) enum WorkEvent {
     /// The deploy agent or the network service has called baton, which usually means that it has
     /// finished something. The work should poll now.
     PollNow,
+    /// The wait for the first heartbeat ends now, before its timeout.
+    BootOverdue,
     /// The preparation or the download of the image has advanced.
     ImageProgress,
     /// The work only waits, and has to give up its lock for this reason.
@@ -247,6 +249,7 @@ impl WorkContext<'_> {
             context: self.context,
             reading: self.contact.reading(self.context.now),
             last_heartbeat: self.contact.last_heartbeat,
+            boot: self.contact.boot.as_deref(),
             password_stage: self.password_stage,
             taken_over,
         }
@@ -345,6 +348,12 @@ impl Work {
                 } = &mut self.state
                 {
                     poll.extend(ctx.now());
+                }
+                Transition::Wait
+            }
+            WorkEvent::BootOverdue => {
+                if let WorkState::AwaitingAgent { deadline, .. } = &mut self.state {
+                    *deadline = ctx.now();
                 }
                 Transition::Wait
             }
