@@ -307,16 +307,17 @@ class Agent:
     def work(self, name: str, params: dict[str, Any]) -> Work | None:
         """Returns None for a command that has its result at once."""
         if name == "execute_deploy_step":
-            return self.write(params["step"])
+            return self.write(params)
         return asyncio.sleep(BOOT_LOADER_S) if name == "install_bootloader" else None
 
     async def finish(self, command: dict[str, Any], work: Work) -> None:
         command |= {"command_result": await work, "command_status": "SUCCEEDED"}
         self.heartbeat_due = 0
 
-    async def write(self, step: dict[str, Any]) -> object:
+    async def write(self, params: dict[str, Any]) -> object:
+        step = params["step"]
         await self.machines.write_image(step["args"]["image_info"])
-        drive = step["args"].get("configdrive") or ""
+        drive = (params | step["args"]).get("configdrive") or ""
         encoded = await fetch(drive) if drive.startswith("http") else drive
         self.machines.disks[self.number] = gzip.decompress(base64.b64decode(encoded))
         return {"deploy_step": step, "deploy_result": {"result": "prepare_image: root_uuid=0x2ea4bdf1"}}

@@ -108,7 +108,7 @@ class Recorder(Agent):
                 command["command_result"] = {f"{flow}_steps": {"GenericHardwareManager": offered}, **version}
         if not QUESTIONS.fullmatch(name):
             # The records of the node and its ports are those that `compare.py` compares.
-            told = {key: value for key, value in params.items() if key not in ("node", "ports", "step")}
+            told = {key: value for key, value in params.items() if key not in ("node", "ports", "step", "configdrive")}
             if step := params.get("step"):
                 name += f" {step['step']}"
                 told |= {key: value for key, value in (step.get("args") or {}).items() if key != "configdrive"}
@@ -117,13 +117,13 @@ class Recorder(Agent):
 
     def work(self, name: str, params: dict[str, Any]) -> Work | None:
         if name == "execute_deploy_step":
-            return self.deploy(params["step"])
+            return self.deploy(params)
         if found := re.fullmatch("execute_(clean|service)_step", name):
             return asyncio.sleep(0.1, {f"{found[1]}_step": params["step"], f"{found[1]}_result": None})
         return None
 
-    async def deploy(self, step: dict[str, Any]) -> object:
-        result = await self.write(step)
+    async def deploy(self, params: dict[str, Any]) -> object:
+        result = await self.write(params)
         files = await asyncio.to_thread(files_of, self.machines.disks[self.number])
         self.machines.notes[self.number]["drive"] = documents(files)
         return result

@@ -70,7 +70,7 @@ section! {
     /// the `driver_info` of a node overrides it.
     external_http_url: Option<String> = Nothing;
     /// Replaces `http_url` for the lookups and heartbeats of agents that boot from an ISO image.
-    /// If `external_http_url` is set too, these agents fetch images and config drives from there.
+    /// If `external_http_url` is set too, these agents fetch images from there.
     external_callback_url: Option<String> = Nothing;
     /// The `dhcp-hostsdir` of a dnsmasq on this host. baton sets the tag `baton` there for the MAC
     /// addresses of all ports, and for all machines while it has to boot unknown ones.

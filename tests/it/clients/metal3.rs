@@ -257,7 +257,6 @@ fn container(site: &Site, host: Host<'_>) {
     let image = format!("oci://{}/os", site.web.host);
     let image = json!({"instance_info/image_source": image, "instance_info/image_pull_secret": "user:hunter2"});
     let node = host.provision(&image, config_drive(), "active");
-    host.fetches("config drive");
     assert!(!format!("{node}{}", site.dev.logs()).contains("hunter2"));
     host.deprovision_and_delete();
     let erase = "erase_devices_metadata";

@@ -30,6 +30,10 @@ fn machines_are_deployed_rebuilt_serviced_and_cleaned() {
         ] {
             assert!(timeline.contains(seen), "{seen}: {timeline}");
         }
+        // The config drive has come in the agent's command.
+        assert!(!timeline.contains("fetched the config drive"), "{timeline}");
+        let disk = format!("/v1/machines/{}/disk", dev.machine(&name)["machine"]);
+        assert!(get(dev.control(), &disk).expect("a disk")["config_drive"].is_object());
         // The node history has a summary of these events. Unlike the timeline, the history survives
         // a takeover by another conductor.
         let history = client

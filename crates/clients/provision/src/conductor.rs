@@ -450,7 +450,7 @@ impl Inner {
             },
         };
         if is_container {
-            self.install_arguments(node, false).await?;
+            self.container(node).await?;
         }
         let attempt = self.records.attempt(node);
         let drive = attempt.map_err(ProvisionError::permanent)?.config_drive;

@@ -1,7 +1,7 @@
 //! Config drives: the user's data for the deployed operating system. Ironic accepts three forms: a
 //! URL, a file system in base64, or a JSON object with the files.
 //!
-//! A drive is validated when the user submits it, but is built only when the agent fetches it, so
+//! A drive is validated when the user submits it, but is built only when the agent needs it, so
 //! the node record holds just one copy of the data. The user's content is never changed, except
 //! that `uuid` and `name` are added to metadata that lacks them, and that the addresses of the VIFs
 //! replace network data that is empty.

@@ -2,7 +2,7 @@
 //! store.
 //!
 //! After an upload, the node record holds a signed URL of the drive, as if the user had given a
-//! URL. Any conductor can fetch the drive from that URL to serve it, and there is no other state to
+//! URL. Any conductor can fetch the drive from that URL to send it, and there is no other state to
 //! keep or clean up.
 
 use crate::background;
@@ -36,7 +36,7 @@ const THREADS_MAX: usize = 2;
 /// Maximum size of a drive that is stored in the node record. It equals the cluster's size limit
 /// for one change of a record. The cluster would refuse a larger change too, but without a helpful
 /// message.
-const RECORD_BYTES_MAX: usize = 1 << 20;
+pub(crate) const RECORD_BYTES_MAX: usize = 1 << 20;
 
 /// Implements the `Drives` trait: validates config drives and uploads them to the object store.
 pub struct DriveKeeper {
@@ -98,7 +98,7 @@ impl Drives for DriveKeeper {
 
     fn keep(&self, node: Arc<NodeRecord>, drive: Value) -> BoxFuture<'_, Result<Value, Box<str>>> {
         Box::pin(async move {
-            // The drive of `baton deploy` is small, and is completed when the agent fetches it.
+            // The drive of `baton deploy` is small, and is completed when the agent needs it.
             let Some(container) = self.container.as_ref().filter(|_| !is_marked(&drive)) else {
                 return Ok(drive);
             };

@@ -9,6 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use baton_model::json::Json;
 use baton_model::machine::{BootMode, Flow};
 use baton_model::secret::Secret;
+use serde::Serialize;
 use serde_json::{Map, Value, json};
 use std::fmt;
 
@@ -21,6 +22,11 @@ pub struct NodeDocument {
     /// The ports of the node.
     pub ports: Vec<Json>,
 }
+
+/// The secret arguments of a step. They are parameters of the command, beside the step, and the
+/// agent adds them to the step's `args` (`extensions/deploy.py`, `execute_deploy_step`). It would
+/// log the `args` themselves, and repeat them every time it lists its commands.
+pub type StepSecrets = Secret<Map<String, Value>>;
 
 /// A command for the agent. Surprising effects on the machine are documented on the variants.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,6 +45,8 @@ pub enum Command {
         kind: Flow,
         /// The step as the agent listed it: `interface`, `step`, `args` and any other fields.
         step: Json,
+        /// Further arguments of the step.
+        secrets: StepSecrets,
         /// `hardware_manager_version` from the agent's list of steps. The agent refuses the step if
         /// its hardware managers have changed after it returned that list.
         version: Json,
@@ -113,7 +121,30 @@ impl Command {
         }
     }
 
-    pub(super) fn params(&self) -> Value {
+    /// Returns the body of the request. It borrows the secrets, which can have 96 MiB.
+    pub(super) fn body(&self) -> Vec<u8> {
+        #[derive(Serialize)]
+        struct Params<'a> {
+            #[serde(flatten)]
+            plain: Value,
+            #[serde(flatten)]
+            secrets: Option<&'a Map<String, Value>>,
+        }
+        #[derive(Serialize)]
+        struct Body<'a> {
+            name: Box<str>,
+            params: Params<'a>,
+        }
+        let secrets = match self {
+            Self::ExecuteStep { secrets, .. } => Some(secrets.expose()),
+            _ => None,
+        };
+        let (name, plain) = (self.name(), self.params());
+        let params = Params { plain, secrets };
+        serde_json::to_vec(&Body { name, params }).expect("the parameters are objects")
+    }
+
+    fn params(&self) -> Value {
         match self {
             Self::GetSteps { document, .. } => {
                 json!({ "node": document.node, "ports": document.ports })
@@ -123,6 +154,7 @@ impl Command {
                 step,
                 version,
                 document,
+                ..
             } => {
                 let key = format!("{}_version", kind.as_str());
                 json!({"step": step, "node": document.node, "ports": document.ports, key: version})
@@ -192,9 +224,6 @@ impl fmt::Display for Command {
 }
 
 /// The arguments of the step `deploy.write_image`.
-///
-/// The config drive is passed as a URL, because it can be as large as 64 MiB, and the agent repeats
-/// the step's arguments every time it lists its commands.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WriteImage {
     /// The name of the image in the agent's messages. If the image is not streamed, this is also
@@ -202,8 +231,6 @@ pub struct WriteImage {
     pub id: Box<str>,
     /// The image.
     pub image: AgentImage,
-    /// Where the agent fetches the config drive.
-    pub config_drive: Option<Box<str>>,
 }
 
 impl WriteImage {
@@ -227,10 +254,16 @@ impl WriteImage {
                 image_info[key] = value;
             }
         }
-        let mut args = Map::new();
-        args.insert("image_info".to_owned(), image_info);
-        args.insert("configdrive".to_owned(), json!(self.config_drive));
-        Json::from_map(&args)
+        Json::from_map(&Map::from_iter([("image_info".to_owned(), image_info)]))
+    }
+
+    /// The secrets of the step, with a config drive in the agent's format.
+    #[must_use]
+    pub fn secrets(config_drive: Option<String>) -> StepSecrets {
+        Secret::new(Map::from_iter([(
+            "configdrive".to_owned(),
+            config_drive.into(),
+        )]))
     }
 }
 
@@ -241,22 +274,28 @@ pub struct InstallContainer {
     pub source: Box<str>,
     /// The login at the registry: `user:password` in base64, as in containers-auth.json(5).
     pub login: Option<Secret<String>>,
-    /// Where the agent fetches the config drive.
-    pub config_drive: Option<Box<str>>,
 }
 
 impl InstallContainer {
     /// The `args` of the step.
     #[must_use]
     pub fn args(&self) -> Json {
+        Json::from_map(&Map::from_iter([(
+            "image_source".to_owned(),
+            json!(self.source),
+        )]))
+    }
+
+    /// The secrets of the step, with a config drive in the agent's format.
+    #[must_use]
+    pub fn secrets(&self, config_drive: Option<String>) -> StepSecrets {
         // The agent decodes the secret once, and writes the result into the credentials file.
         let secret = self
             .login
             .as_ref()
             .map(|login| STANDARD.encode(login.expose()));
-        Json::from_map(&Map::from_iter([
-            ("image_source".to_owned(), json!(self.source)),
-            ("configdrive".to_owned(), json!(self.config_drive)),
+        Secret::new(Map::from_iter([
+            ("configdrive".to_owned(), config_drive.into()),
             ("oci_pull_secret".to_owned(), json!(secret)),
         ]))
     }

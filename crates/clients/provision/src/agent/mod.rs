@@ -13,7 +13,7 @@ pub mod fuzz;
 mod report;
 mod tls;
 
-pub use command::{Command, InstallContainer, NodeDocument, WriteImage};
+pub use command::{Command, InstallContainer, NodeDocument, StepSecrets, WriteImage};
 pub use error::{AgentError, AgentErrorKind};
 pub use report::{CommandFailure, CommandReport, CommandState};
 
@@ -27,7 +27,7 @@ use http_body_util::Full;
 use hyper::header::{self, HeaderValue};
 use hyper::{Method, Request, StatusCode, Uri};
 use rustls::pki_types::ServerName;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -41,6 +41,9 @@ const LOGS_BYTES_MAX: usize = 64 << 20;
 /// Timeout for the TCP connection and the TLS handshake. Both normally take milliseconds. The
 /// timeout allows for three lost packets in a row, which TCP resends after 1 + 2 + 4 = 7 s.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// A request gets one more second for each of these, because a config drive takes time to send:
+/// 400 machines that share 1 Gbit/s get this much in a second.
+const BYTES_PER_SECOND_MIN: usize = 300_000;
 /// Delay before a retry. An agent whose API is just starting responds a second later.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Maximum number of characters of the agent's message in an error.
@@ -121,7 +124,6 @@ impl AgentClient {
     /// started.
     pub async fn run(&self, agent: &Agent, command: &Command) -> Result<CommandReport, AgentError> {
         let attempted = command.to_string();
-        let body = json!({ "name": command.name(), "params": command.params() });
         let call = AgentRequest {
             agent,
             attempted: &attempted,
@@ -131,7 +133,7 @@ impl AgentClient {
                 command.waits(),
                 net::escape(agent.token.expose())
             ),
-            body: body.to_string().into(),
+            body: command.body().into(),
             repeatable: command.is_repeatable(),
             bytes_max: match command {
                 Command::CollectSystemLogs => LOGS_BYTES_MAX,
@@ -272,8 +274,10 @@ impl AgentClient {
             let response = net::exchange(connection, request).await.map_err(lost)?;
             read(response, call).await
         };
-        let seconds = self.options.command_timeout.as_secs_f32();
-        let response = tokio::time::timeout(self.options.command_timeout, exchange).await;
+        let sending = Duration::from_secs((call.body.len() / BYTES_PER_SECOND_MIN) as u64);
+        let limit = self.options.command_timeout + sending;
+        let seconds = limit.as_secs_f32();
+        let response = tokio::time::timeout(limit, exchange).await;
         response.map_err(|_| AttemptError::Lost(format!("no answer within {seconds} s")))?
     }
 }

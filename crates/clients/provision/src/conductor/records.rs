@@ -19,6 +19,7 @@ use baton_model::boot_report::{
 use baton_model::hardware::{NetworkInterface, StorageInterface};
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
+use baton_model::level::Feature;
 use baton_model::machine::{FirmwareFile, FirmwareSource, Flow, SystemUuid};
 use baton_model::node::architecture::ARM64;
 use baton_model::node::jobs;
@@ -85,7 +86,7 @@ impl Options {
             .unwrap_or(&self.files_url)
     }
 
-    /// Returns the URL from which the node's agent fetches images and config drives.
+    /// Returns the URL from which the node's agent fetches images.
     pub(super) fn agent_files_url(&self, node: &NodeRecord) -> &str {
         let is_external = boots_iso(node) && self.external_callback_url.is_some();
         let external = self.external_http_url.as_deref();
@@ -329,6 +330,10 @@ impl Attempts for Records {
         };
         Served::of(&record).is_some_and(|served| is_same(key, &served.token))
             || has_key(&record, key)
+    }
+
+    fn serves_config_drives(&self) -> bool {
+        !self.state.read().has(Feature::InlineConfigDrives)
     }
 
     fn network_data(&self, node: NodeId) -> Option<NetworkData<'_>> {

@@ -5,8 +5,9 @@
 use super::{Inner, agent, erasure};
 use crate::agent::{
     Agent, Command, CommandFailure, CommandReport, CommandState, InstallContainer, NodeDocument,
-    WriteImage,
+    StepSecrets, WriteImage,
 };
+use crate::drive_keeper::RECORD_BYTES_MAX;
 use crate::image::{AgentImage, Image, ImageError, ImageRequest};
 use crate::serve::{Files, Item};
 use baton_config::sections::CollectLogs;
@@ -14,7 +15,6 @@ use baton_model::authority::authors;
 use baton_model::disks::{CONFIG_DRIVE_BYTES, ERASE_STEP, Work};
 use baton_model::hardware::{DeployInterface, PowerDriver};
 use baton_model::json::Json;
-use baton_model::large::Unreadable;
 use baton_model::machine::{AgentSteps, BootMode, CallResponse, Flow, Inventory, ProvisionError};
 use baton_model::nic;
 use baton_model::node::boot::{manager, wanted_mode};
@@ -48,9 +48,8 @@ const DOWNLOAD_ERRORS: [&str; 3] = [
 ];
 
 /// The start of the details in the agent's `DeploymentError` when the agent could not download the
-/// config drive (`partition_utils.py`, `get_configdrive`). The download fails if the conductor that
-/// serves the drive has died. It also fails if the access key in the URL has changed, which happens
-/// when the cluster enables newer features after an upgrade.
+/// config drive (`partition_utils.py`, `get_configdrive`). Only a step that a conductor of 0.8.0
+/// has begun downloads it.
 const NO_CONFIG_DRIVE: &str = "Can't download the configdrive";
 
 /// Where an agent gets its image.
@@ -102,12 +101,6 @@ impl<'a> StepDecision<'a> {
             _ => Self::Report(last),
         }
     }
-}
-
-/// Whether the next run of the step at position `number` is its last one.
-fn is_last_try(commands: &[CommandReport], number: u32) -> bool {
-    let steps = commands.iter().filter(|one| is_step(one));
-    tries(steps, number as usize).is_some_and(|all| all.len() + 1 >= TRIES_MAX)
 }
 
 /// Returns the runs of the step at position `number`. The first `number` successful commands in
@@ -167,14 +160,12 @@ fn has_image_source(step: &Json) -> bool {
 /// Puts the config drive into the document, where it is masked otherwise. A site's own deploy
 /// steps, such as OpenShift's `install_coreos`, read it from there (Ironic `agent_client.py`,
 /// `execute_deploy_step`).
-fn add_config_drive(document: &mut NodeDocument, node: &NodeRecord) -> Result<(), Unreadable> {
+fn add_config_drive(document: &mut NodeDocument, drive: Option<Value>) {
     let mut fields = document.node.to_map();
-    let drive = node.load_config_drive()?;
     if let (Some(drive), Some(info)) = (drive, fields.get_mut("instance_info")) {
         info["configdrive"] = drive;
         document.node = Json::from_map(&fields);
     }
-    Ok(())
 }
 
 /// Whether the step that has installed the instance also makes the disk bootable.
@@ -308,32 +299,43 @@ impl Inner {
                 let work = (flow, self.disk_work(node, flow, &name).await?);
                 self.plan_disks(node, work, &agent, &commands, &mut document)
                     .await?;
-                let is_last = is_last_try(&commands, number);
-                let step = match (&*name, &node.interfaces.deploy) {
+                let (step, secrets) = match (&*name, &node.interfaces.deploy) {
                     (WRITE_IMAGE, deploy) if *deploy != DeployInterface::CustomAgent => {
-                        let Some(arguments) = self.write_arguments(node, is_last).await? else {
+                        let Some(arguments) = self.write_arguments(node).await? else {
                             return Ok(CallResponse::Container);
                         };
-                        with_arguments(&step, &arguments)
+                        let drive = self.config_drive(node, &mut document).await?;
+                        (
+                            with_arguments(&step, &arguments),
+                            WriteImage::secrets(drive),
+                        )
                     }
                     (INSTALL_CONTAINER, DeployInterface::Bootc | DeployInterface::Autodetect)
                         if !has_image_source(&step) =>
                     {
-                        with_arguments(&step, &self.install_arguments(node, is_last).await?)
+                        let install = self.container(node).await?;
+                        let drive = self.config_drive(node, &mut document).await?;
+                        (
+                            with_arguments(&step, &install.args()),
+                            install.secrets(drive),
+                        )
                     }
                     _ if kind == Flow::Deploy => {
-                        add_config_drive(&mut document, node)
-                            .map_err(|error| ProvisionError::permanent(error.to_string()))?;
-                        step
+                        let drive = node.load_config_drive();
+                        let drive =
+                            drive.map_err(|error| ProvisionError::permanent(error.to_string()))?;
+                        add_config_drive(&mut document, drive);
+                        (step, StepSecrets::default())
                     }
                     _ => {
                         erasure::add_raid_target(&mut document, &step);
-                        step
+                        (step, StepSecrets::default())
                     }
                 };
                 let command = Command::ExecuteStep {
                     kind,
                     step,
+                    secrets,
                     version,
                     document,
                 };
@@ -389,30 +391,30 @@ impl Inner {
         }
     }
 
-    /// Returns the URL at which the agent fetches the image or the config drive from a conductor.
-    fn url_for_agent(
-        &self,
-        node: &NodeRecord,
-        item: Item,
-        image: Option<&Image>,
-    ) -> Result<Option<Box<str>>, ProvisionError> {
+    /// Returns the URL at which the agent fetches the image from a conductor.
+    fn image_url(&self, node: &NodeRecord, image: &Image) -> Result<Box<str>, ProvisionError> {
         let attempt = self.records.attempt(node);
         let attempt = attempt.map_err(ProvisionError::permanent)?;
         let url = self.records.options.agent_files_url(node);
-        let exists = item != Item::ConfigDrive || attempt.config_drive.is_some();
-        Ok(exists.then(|| format!("{url}{}", Files::path(&attempt, item, image)).into()))
+        Ok(format!("{url}{}", Files::path(&attempt, Item::Image, Some(image))).into())
     }
 
-    fn config_drive_url(
+    /// Returns the config drive for the step that installs the system. As with Ironic, the
+    /// `document` has it too, unless it is too large for a node.
+    async fn config_drive(
         &self,
         node: &NodeRecord,
-        is_last_try: bool,
-    ) -> Result<Option<Box<str>>, ProvisionError> {
-        let url = self.url_for_agent(node, Item::ConfigDrive, None)?;
-        Ok(match url {
-            Some(url) if is_last_try => Some(format!("{url}?{}", Files::LAST_TRY).into()),
-            url => url,
-        })
+        document: &mut NodeDocument,
+    ) -> Result<Option<String>, ProvisionError> {
+        let attempt = self.records.attempt(node);
+        let attempt = attempt.map_err(ProvisionError::permanent)?;
+        let drive = Box::pin(self.files.config_drive_for_step(&attempt)).await;
+        let drive = drive.map_err(ProvisionError::permanent)?;
+        let small = drive
+            .as_deref()
+            .filter(|text| text.len() <= RECORD_BYTES_MAX);
+        add_config_drive(document, small.map(Value::from));
+        Ok(drive)
     }
 
     /// Checks the image of a node, and fetches it if a conductor serves it. Returns `None` for a
@@ -460,34 +462,27 @@ impl Inner {
 
     /// Returns the arguments of the step `deploy.write_image`, once the image is ready; `None` like
     /// [`Self::find_image`].
-    async fn write_arguments(
-        &self,
-        node: &NodeRecord,
-        is_last_try: bool,
-    ) -> Result<Option<Json>, ProvisionError> {
+    async fn write_arguments(&self, node: &NodeRecord) -> Result<Option<Json>, ProvisionError> {
         let image = match self.find_image(node).await? {
             None => return Ok(None),
             Some(DiskImage::Direct(image)) => image,
             Some(DiskImage::Served(image)) => {
                 let image = Box::pin(self.images_for(node.id).complete(image)).await?;
-                let url = self.url_for_agent(node, Item::Image, Some(&image))?;
-                image.served_at(url.unwrap_or_default())
+                image.served_at(self.image_url(node, &image)?)
             }
         };
         let write = WriteImage {
             id: node.id.to_string().into(),
             image,
-            config_drive: self.config_drive_url(node, is_last_try)?,
         };
         Ok(Some(write.args(&node.id.to_string())))
     }
 
-    /// Returns the arguments of the step `deploy.execute_bootc_install`.
-    pub(super) async fn install_arguments(
+    /// Returns what the step `deploy.execute_bootc_install` installs.
+    pub(super) async fn container(
         &self,
         node: &NodeRecord,
-        is_last_try: bool,
-    ) -> Result<Json, ProvisionError> {
+    ) -> Result<InstallContainer, ProvisionError> {
         if !authors::may_run_container(node) {
             return Err(ProvisionError::permanent(
                 "a container runs as root in the deploy ramdisk, so only an operator or the owner \
@@ -502,12 +497,10 @@ impl Inner {
         let source = node.instance_info.summary_map().remove("image_source");
         let source = source.as_ref().and_then(Value::as_str).unwrap_or_default();
         let login = self.images.registries().login_for_agent(&image, node).await;
-        let install = InstallContainer {
+        Ok(InstallContainer {
             source: source.trim().into(),
             login: login.map_err(ProvisionError::permanent)?,
-            config_drive: self.config_drive_url(node, is_last_try)?,
-        };
-        Ok(install.args())
+        })
     }
 
     /// Makes the written disk bootable, and flushes it.
@@ -760,17 +753,6 @@ mod tests {
             StepDecision::of(&other, 0, WRITE_IMAGE),
             StepDecision::Report(&other[0])
         );
-    }
-
-    #[test]
-    fn the_last_try_is_the_one_that_is_not_repeated() {
-        let mut commands = vec![done()];
-        for _ in 0..TRIES_MAX {
-            let is_last = is_last_try(&commands, 1);
-            commands.push(failed(DOWNLOAD_ERRORS[0]));
-            let is_repeated = StepDecision::of(&commands, 1, WRITE_IMAGE) == StepDecision::Begin;
-            assert_ne!(is_last, is_repeated);
-        }
     }
 
     #[test]

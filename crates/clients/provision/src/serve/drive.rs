@@ -1,9 +1,10 @@
-//! Makes the config drive that an agent requests, and the network data of a boot medium.
+//! Makes the config drive of a deployment, and the network data of a boot medium.
 
 use super::NetworkData;
 use super::{Attempt, Files, Refusal};
 use crate::boot::{BootImage, Parameters};
 use crate::config_drive::{self, ConfigDrive, ConfigDriveError};
+use crate::web::{WebAddress, WebError};
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
 use bytes::Bytes;
@@ -12,8 +13,12 @@ use serde_json::Value;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// How long a config drive waits for Neutron. The agent waits 30 s for the drive.
-const NEUTRON_WAIT: Duration = Duration::from_secs(25);
+/// How long the config drive of a step waits for Neutron: longer than a restart of that service.
+const STEP_WAIT: Duration = Duration::from_secs(180);
+/// How long a config drive that an agent requests waits for Neutron. The agent waits 30 s.
+const REQUEST_WAIT: Duration = Duration::from_secs(25);
+/// Maximum number of downloads of a drive. Each retries a server that is down for a minute.
+const DOWNLOADS_MAX: usize = 3;
 /// How long a boot medium waits for Neutron. A BMC requests it within the command that inserts it.
 const MEDIUM_WAIT: Duration = Duration::from_secs(5);
 /// The pause between two attempts. All machines of a wave share Neutron.
@@ -58,9 +63,10 @@ impl Files {
     async fn network_data(
         &self,
         node: NodeId,
+        wait: Duration,
         is_last_try: bool,
     ) -> Result<Option<Value>, Refusal> {
-        match ask_neutron(NEUTRON_WAIT, || self.attempts.network_data(node)).await {
+        match ask_neutron(wait, || self.attempts.network_data(node)).await {
             Err(error) if is_last_try => {
                 tracing::warn!(%node, %error, "the config drive gets no network data, so the instance needs DHCP");
                 Ok(None)
@@ -86,17 +92,49 @@ impl Files {
         parameters
     }
 
-    /// Returns the config drive in the agent's format.
-    pub(super) async fn config_drive(
+    /// Returns the config drive for the agent's step that installs the system.
+    ///
+    /// # Errors
+    /// The drive cannot be downloaded, or is unusable.
+    pub async fn config_drive_for_step(&self, attempt: &Attempt) -> Result<Option<String>, String> {
+        let text = self.config_drive(attempt, STEP_WAIT, true).await;
+        let text = text
+            .map_err(|Refusal(_, reason)| format!("the config drive cannot be made: {reason}"))?;
+        let text = text.map(|text| String::from_utf8(text.into()));
+        text.transpose()
+            .map_err(|_| ConfigDriveError::Form.to_string())
+    }
+
+    /// Returns the config drive for an agent that has got its URL from a conductor of 0.8.0.
+    pub(super) async fn requested_config_drive(
         &self,
         attempt: &Attempt,
+        is_last_try: bool,
+    ) -> Result<Option<Bytes>, Refusal> {
+        self.config_drive(attempt, REQUEST_WAIT, is_last_try).await
+    }
+
+    async fn download_drive(&self, address: &WebAddress) -> Result<Bytes, WebError> {
+        for _ in 1..DOWNLOADS_MAX {
+            match self.web.read(address, config_drive::TEXT_BYTES_MAX).await {
+                Err(error) if error.status.is_none_or(|status| status >= 500) => {}
+                result => return result,
+            }
+        }
+        self.web.read(address, config_drive::TEXT_BYTES_MAX).await
+    }
+
+    /// Returns the config drive in the agent's format.
+    async fn config_drive(
+        &self,
+        attempt: &Attempt,
+        neutron_wait: Duration,
         is_last_try: bool,
     ) -> Result<Option<Bytes>, Refusal> {
         let mut drive = match attempt.config_drive.clone() {
             None => return Ok(None),
             Some(ConfigDrive::Address(address)) => {
-                let fetched = self.web.read(&address, config_drive::TEXT_BYTES_MAX).await;
-                let fetched = fetched.map_err(broken)?;
+                let fetched = self.download_drive(&address).await.map_err(broken)?;
                 ConfigDrive::Encoded(
                     blocking(move || config_drive::encode_fetched(&fetched)).await?,
                 )
@@ -106,7 +144,9 @@ impl Files {
         let given = drive.clone();
         if self.attempts.network_data(attempt.node).is_some()
             && blocking(move || Ok(given.lacks_network_data())).await?
-            && let Some(data) = self.network_data(attempt.node, is_last_try).await?
+            && let Some(data) = self
+                .network_data(attempt.node, neutron_wait, is_last_try)
+                .await?
         {
             drive = blocking(move || drive.with_network_data(&data)).await?;
         }

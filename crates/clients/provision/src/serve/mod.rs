@@ -1,4 +1,4 @@
-//! Serves files to machines and their BMCs: boot media, scripts, kernels, images and config drives.
+//! Serves files to machines and their BMCs: boot media, scripts, kernels and images.
 //!
 //! Responses do not depend on state that only this conductor has. [`Attempts`] derives them from
 //! the node's record, so any conductor can respond, including one that has just taken over the
@@ -8,8 +8,8 @@
 //!
 //! An attempt is one try to boot and deploy a machine, or the life of a live instance. The URLs of
 //! its boot files contain a random access key. Anybody who knows the machine's MAC address can get
-//! that key from the iPXE script, so the image and the config drive have a separate key, which only
-//! the deploy agent gets.
+//! that key from the iPXE script, so the image has a separate key, which only the deploy agent
+//! gets.
 //!
 //! The progress of each download is reported to the conductor that manages the node, because a
 //! download is the first sign that a machine boots at all.
@@ -108,6 +108,9 @@ pub trait Attempts: Send + Sync {
     /// Returns the iPXE script of the node with one of these addresses, if its instance boots from
     /// the network. `Err` has the reason why the script is not available now.
     fn instance_script(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>>;
+    /// Whether agents may fetch config drives, as a conductor of the last release tells them to.
+    /// The key of a drive is in the URL of the image, which is not encrypted.
+    fn serves_config_drives(&self) -> bool;
     /// Returns a future for the network data of the node's VIFs; `None` if it has no VIF in
     /// Neutron.
     fn network_data(&self, _: NodeId) -> Option<NetworkData<'_>> {
@@ -351,9 +354,9 @@ impl Files {
                 let file = self.boots.file(ramdisk).await.inspect_err(report)?;
                 stored(Item::Ramdisk, file, accepts_gzip)
             }
-            (["config-drive"], _) if is_agent => {
+            (["config-drive"], _) if is_agent && self.attempts.serves_config_drives() => {
                 let text = self
-                    .config_drive(&attempt, is_last_try)
+                    .requested_config_drive(&attempt, is_last_try)
                     .await?
                     .ok_or_else(gone)?;
                 let bytes = text.len() as u64;

@@ -42,13 +42,13 @@ fn write_image() -> Command {
     let image = WriteImage {
         id: "instance.raw".into(),
         image: unknown_image("http://192.0.2.1/images/a"),
-        config_drive: None,
     };
     Command::ExecuteStep {
         kind: Flow::Deploy,
         step: object(&json!({
             "interface": "deploy", "step": "write_image", "args": image.args("7"),
         })),
+        secrets: WriteImage::secrets(Some("H4sI".into())),
         version: object(&json!({ "generic_hardware_manager": "1.2" })),
         document: document(),
     }
@@ -151,6 +151,8 @@ async fn a_deployment_is_led_as_recorded() {
     );
     let params = &seen[1].body["params"];
     assert_eq!(seen[1].body["name"], "deploy.execute_deploy_step");
+    assert_eq!(params["configdrive"], "H4sI");
+    assert!(!format!("{}{:?}", params["step"], write_image()).contains("H4sI"));
     assert_eq!(params["deploy_version"]["generic_hardware_manager"], "1.2");
     assert_eq!(
         params["step"]["args"]["image_info"]["stream_raw_images"],

@@ -29,7 +29,7 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io::Read as _;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -67,6 +67,23 @@ fn a_real_agent_writes_what_is_served() {
     );
 }
 
+/// The start of each config drive in the agent's format.
+const GZIP_IN_BASE64: &str = "H4sI";
+
+fn small_drive() -> String {
+    let Ok(ConfigDrive::Files(files)) = ConfigDrive::read(&json!({ "user_data": "hello" })) else {
+        panic!("another form");
+    };
+    String::from_utf8(files.encode(NODE, None).unwrap().into()).unwrap()
+}
+
+/// Returns a config drive of 48 MiB that does not compress, and leaves it in `large.iso`.
+fn large_drive(dir: &Path) -> String {
+    let script = "head -c 48M /dev/urandom >noise && genisoimage -quiet -V config-2 -o large.iso noise \
+                  && gzip -1 <large.iso | base64 -w0";
+    String::from_utf8(sh(dir, script)).unwrap()
+}
+
 /// Starts the agent with `disk` as its only disk.
 fn start_agent(dir: &Path, disk: &str) -> ChildGuard {
     let info = dir.join("one_disk-1.dist-info");
@@ -85,19 +102,20 @@ fn start_agent(dir: &Path, disk: &str) -> ChildGuard {
     .unwrap();
     let config = format!(
         "[DEFAULT]\napi_url = http://{HOST}:6385\nlisten_host = {HOST}\nadvertise_host = {HOST}\n\
-         image_download_connection_retries = 0\n"
+         image_download_connection_retries = 0\ndebug = true\n"
     );
     std::fs::write(dir.join("agent.conf"), config).unwrap();
     let mut path = OsString::from(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/agent:"));
     path.extend(std::env::var_os("PATH"));
+    let log = std::fs::File::create(dir.join("agent.log")).unwrap();
     let agent = Command::new("ironic-python-agent")
         .arg("--config-file")
         .arg(dir.join("agent.conf"))
         .env("PATH", path)
         .env("PYTHONPATH", dir)
         .env("BATON_DISK", disk)
-        .stdout(Stdio::null())
-        .stderr(std::fs::File::create(dir.join("agent.log")).unwrap())
+        .stdout(log.try_clone().unwrap())
+        .stderr(log)
         .spawn();
     ChildGuard(agent.unwrap())
 }
@@ -253,7 +271,6 @@ async fn check_partition_image(
         let write = WriteImage {
             id: "root".into(),
             image: image.served_at(address(Item::Image)),
-            config_drive: Some(address(Item::ConfigDrive)),
         };
         let node = object(&json!({ "uuid": NODE, "properties": {}, "instance_info": info }));
         let document = NodeDocument {
@@ -273,6 +290,7 @@ async fn check_partition_image(
         run(Ask::ExecuteStep {
             kind,
             step,
+            secrets: WriteImage::secrets(Some(small_drive())),
             version,
             document,
         })
@@ -338,12 +356,10 @@ async fn check_container(
     agent: &Agent,
     device: &str,
     document: &NodeDocument,
-    config_drive: &str,
 ) {
     let install = InstallContainer {
         source: "oci://registry.example/os/fedora:42".into(),
         login: Some(Secret::new("dXNlcjpwdw==".into())),
-        config_drive: Some(config_drive.into()),
     };
     let step =
         json!({"interface": "deploy", "step": "execute_bootc_install", "args": install.args()});
@@ -355,6 +371,7 @@ async fn check_container(
     let command = Ask::ExecuteStep {
         kind: Flow::Deploy,
         step: object(&step),
+        secrets: install.secrets(Some(small_drive())),
         version: listed.steps(Flow::Deploy).unwrap().version,
         document: document.clone(),
     };
@@ -389,10 +406,9 @@ async fn deploy(rig: Fixture, device: String) {
         agent_key: Some(Secret::new("of-the-agent".into())),
         image: BootImage::Iso(BootFile::File("/nowhere".into())),
         parameters: Parameters::default(),
-        config_drive: Some(ConfigDrive::read(&json!({ "user_data": "hello" })).unwrap()),
+        config_drive: None,
     };
     let image_path = Files::path(&attempt, Item::Image, Some(&image));
-    let drive_path = Files::path(&attempt, Item::ConfigDrive, None);
     let serving = rig.serve("10.9.9.1:0", attempt.clone()).await;
 
     let mut heartbeats = api().await;
@@ -435,16 +451,17 @@ async fn deploy(rig: Fixture, device: String) {
             .any(|step| step.text().contains("write_image"))
     );
 
+    let large = large_drive(rig.dir.path());
     let write = WriteImage {
         id: "a.raw".into(),
         image: image.served_at(format!("http://{}{image_path}", serving.address).into()),
-        config_drive: Some(format!("http://{}{drive_path}", serving.address).into()),
     };
     let write = Ask::ExecuteStep {
         kind: Flow::Deploy,
         step: object(
             &json!({ "interface": "deploy", "step": "write_image", "args": write.args(&NODE.to_string()) }),
         ),
+        secrets: WriteImage::secrets(Some(large)),
         version: listed.version.clone(),
         document: document.clone(),
     };
@@ -453,13 +470,13 @@ async fn deploy(rig: Fixture, device: String) {
         let write = WriteImage {
             id: "b.raw".into(),
             image: unknown_image(url),
-            config_drive: None,
         };
         Ask::ExecuteStep {
             kind: Flow::Deploy,
             step: object(
                 &json!({ "interface": "deploy", "step": "write_image", "args": write.args(&NODE.to_string()) }),
             ),
+            secrets: WriteImage::secrets(None),
             version: if version.is_empty() {
                 listed.version.clone()
             } else {
@@ -499,6 +516,8 @@ async fn deploy(rig: Fixture, device: String) {
         .read_exact(&mut drive)
         .unwrap();
     assert_eq!(&drive[32_769..32_774], b"CD001");
+    let compare = format!("cmp -n $(stat -c %s large.iso) large.iso {device}p2");
+    sh(rig.dir.path(), &compare);
     assert!(
         serving
             .fetches
@@ -520,6 +539,12 @@ async fn deploy(rig: Fixture, device: String) {
         client.run(&agent, &Ask::Sync).await.unwrap().state,
         CommandState::Succeeded(_)
     ));
+    let commands = client.commands(&agent).await.unwrap().into_iter();
+    let repeated = String::from_iter(commands.filter_map(|command| match command.state {
+        CommandState::Succeeded(result) => Some(result.to_string()),
+        _ => None,
+    }));
+    assert!(repeated.contains("image_info") && !repeated.contains(GZIP_IN_BASE64));
     let logs = client
         .run(&agent, &Ask::CollectSystemLogs)
         .await
@@ -529,8 +554,9 @@ async fn deploy(rig: Fixture, device: String) {
     assert!(logs.starts_with(b"\x1f\x8b"));
     let files = format!("http://{}", serving.address);
     check_partition_image(&rig, &client, &agent, &device, &attempt, &files).await;
-    let drive = format!("{files}{drive_path}");
-    check_container(&rig, &client, &agent, &device, &document, &drive).await;
+    check_container(&rig, &client, &agent, &device, &document).await;
+    assert!(log().contains("Executing deploy step"));
+    assert!(!log().contains(GZIP_IN_BASE64), "the log has a drive");
     let stranger = Agent {
         token: Secret::new("wrong".into()),
         ..agent.clone()

@@ -159,9 +159,10 @@ impl Fixture {
         ));
         let listener = TcpListener::bind(address).await.unwrap();
         let address = listener.local_addr().unwrap();
+        let served = Arc::clone(&files);
         let task = tokio::spawn(async move {
             while let Ok((stream, peer)) = listener.accept().await {
-                let files = Arc::clone(&files);
+                let files = Arc::clone(&served);
                 tokio::spawn(async move {
                     let service = service_fn(|request| {
                         let files = Arc::clone(&files);
@@ -174,6 +175,7 @@ impl Fixture {
         });
         Serving {
             address,
+            files,
             fetches,
             lags,
             _task: AbortOnDropHandle::new(task),
@@ -183,6 +185,7 @@ impl Fixture {
 
 pub(crate) struct Serving {
     pub(crate) address: SocketAddr,
+    pub(crate) files: Arc<Files>,
     pub(crate) fetches: Arc<Mutex<Vec<Fetch>>>,
     /// Whether the records lack the attempt until they catch up.
     pub(crate) lags: Arc<AtomicBool>,
@@ -237,6 +240,10 @@ impl Attempts for SingleNode {
 
     fn record(&self, _: NodeId) -> Option<Arc<NodeRecord>> {
         Some(Arc::clone(&self.record.lock().unwrap()))
+    }
+
+    fn serves_config_drives(&self) -> bool {
+        true
     }
 
     fn network_data(&self, _: NodeId) -> Option<NetworkData<'_>> {

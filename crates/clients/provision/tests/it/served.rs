@@ -424,3 +424,21 @@ async fn a_config_drive_waits_for_neutron_and_is_served_without_it_only_at_the_l
         assert_eq!(drive.contains("192.0.2.77"), has_address, "{outage}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_config_drive_of_a_step_waits_for_neutron_and_then_does_without_it() {
+    let (server, mut rig) = (files().await, Fixture::new(short_timeouts()));
+    for (outage, has_address) in [(0, true), (150, true), (3600, false)] {
+        let data = json!({"networks": [{"ip_address": "192.0.2.77"}]});
+        rig.neutron = Some((Instant::now() + Duration::from_secs(outage), data));
+        let serving = rig.serve("127.0.0.1:0", attempt(&server)).await;
+        let text = serving.files.config_drive_for_step(&attempt(&server)).await;
+        let packed = data_encoding::BASE64.decode(text.unwrap().unwrap().as_bytes());
+        let (packed, mut drive) = (packed.unwrap(), Vec::new());
+        let mut unpacked = flate2::read::GzDecoder::new(&*packed);
+        unpacked.read_to_end(&mut drive).unwrap();
+        let drive = String::from_utf8_lossy(&drive);
+        assert!(drive.contains("hello"), "{outage}");
+        assert_eq!(drive.contains("192.0.2.77"), has_address, "{outage}");
+    }
+}

@@ -25,8 +25,8 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::either::Either;
 use uuid::Uuid;
 
-/// Maximum size of a command's request body.
-const BODY_BYTES_MAX: usize = 16 << 20;
+/// Maximum size of a command's request body, which can have a config drive of 96 MiB.
+const BODY_BYTES_MAX: usize = 128 << 20;
 /// Number of attempts to download an image, as in the real agent. The real agent pauses for 10 s
 /// between attempts; the simulation pauses only for `DOWNLOAD_PAUSE`.
 const DOWNLOADS_MAX: u32 = 10;
@@ -262,7 +262,7 @@ impl Agent {
         let step_name = || step["step"].as_str().unwrap_or_default().to_owned();
         guest.record(Event::StepStarted { step: step_name() });
         sleep(self.step).await;
-        if let Err(details) = install(step, &params["node"]).await {
+        if let Err(details) = install(params).await {
             return State::Failed(Failure::of_deployment(details));
         }
         let image = &step["args"]["image_info"];
@@ -325,7 +325,7 @@ async fn write(
 ) -> Result<String, Failure> {
     let device = root_disk(&params["node"], guest)?;
     download(version, url).await?;
-    let drive = config_drive(&params["step"]["args"]).await;
+    let drive = config_drive(params).await;
     let drive = drive.map_err(Failure::of_deployment)?;
     guest.change_disk(|disk| disk.write(&device, drive.as_deref()));
     Ok(device)
@@ -352,13 +352,21 @@ fn root_disk(node: &Value, guest: &Guest) -> Result<String, Failure> {
     }
 }
 
-/// Downloads the config drive of a step. The real agent tries only once (`partition_utils.py`).
-async fn config_drive(args: &Value) -> Result<Option<Bytes>, String> {
-    let Some(url) = args["configdrive"].as_str() else {
-        return Ok(None);
-    };
+/// Returns an argument of the step in these parameters of a command. The step gets its `args`, and
+/// the parameters beside it (`extensions/deploy.py`).
+fn argument<'a>(params: &'a Value, name: &str) -> Option<&'a Value> {
+    params["step"]["args"]
+        .get(name)
+        .or_else(|| params.get(name))
+}
+
+/// Returns the config drive of a step. The real agent tries a URL only once (`partition_utils.py`).
+async fn config_drive(params: &Value) -> Result<Option<Bytes>, String> {
     let failed = |error| format!("Can't download the configdrive content from {error}");
-    get(url).await.map(Some).map_err(failed)
+    match argument(params, "configdrive").and_then(Value::as_str) {
+        Some(url) if url.contains("://") => get(url).await.map(Some).map_err(failed),
+        text => Ok(text.map(|text| Bytes::copy_from_slice(text.as_bytes()))),
+    }
 }
 
 /// Downloads an image and discards it.
@@ -399,18 +407,21 @@ async fn download(version: AgentVersion, url: &str) -> Result<(), Failure> {
 
 /// Imitates how the steps that install CoreOS or a container read their input. The container is not
 /// pulled.
-async fn install(step: &Value, node: &Value) -> Result<(), String> {
-    let args = &step["args"];
+async fn install(params: &Value) -> Result<(), String> {
+    let (step, node) = (&params["step"], &params["node"]);
     match step["step"].as_str().unwrap_or_default() {
         "install_coreos" if node["instance_info"]["configdrive"].is_string() => {
             Err("the config drive is a text, and JSON data is needed".to_owned())
         }
         "execute_bootc_install" => {
             let needed = ["image_source", "configdrive", "oci_pull_secret"];
-            if let Some(key) = needed.into_iter().find(|key| args.get(key).is_none()) {
+            if let Some(key) = needed
+                .into_iter()
+                .find(|key| argument(params, key).is_none())
+            {
                 return Err(format!("TypeError: missing required argument '{key}'"));
             }
-            config_drive(args).await.map(drop)
+            config_drive(params).await.map(drop)
         }
         _ => Ok(()),
     }
