@@ -188,6 +188,8 @@ impl Config {
             .filter(|spec| {
                 spec.is_planned() && self.origins.contains_key(&(spec.section, spec.key))
             })
+            // `baton setup` of 0.8.0 has written this line, and what it asks for always holds.
+            .filter(|spec| !(self.admin.require_login && spec.name() == "admin.require_login"))
             .map(|spec| {
                 format!(
                     "`{}` is accepted but has no effect in this version",

@@ -18,14 +18,12 @@ section! {
     /// `Authorization: Bearer` or as the HTTP Basic password with any user name. Required if
     /// `listen` is not a loopback address. `baton cluster` also reads this option; set
     /// `BATON__ADMIN__TOKEN` to keep the password out of the file. A user's token works too.
-    /// Unset: requests need no token, except for backups; with Keystone, requests that change
-    /// something need a login. For backups, the conductor then generates a token and stores it in
-    /// its data directory, where `baton` commands on the same machine find it.
+    /// Unset: the conductor generates a token and stores it in its data directory, where `baton`
+    /// commands on the same machine find it. Backups need that token. Requests that change
+    /// something need it or a login, unless `auth_strategy` is `noauth`.
     token: Option<Secret<String>> = Nothing, ours;
-    /// Without `token`, requests that change something need the login of an administrator of the
-    /// API, as they always do with Keystone. `baton` commands of root and of baton's user need
-    /// none.
-    require_login: bool = false, ours;
+    /// Remove this option. If the API needs a login, so does each change through this endpoint.
+    require_login: bool = false, ours, planned;
     /// Also serve the admin API and the dashboard on the port of the API, for `baton login`. Every
     /// request there needs a login, so this has no effect if `auth_strategy` is `noauth`.
     on_api_port: bool = false, ours;

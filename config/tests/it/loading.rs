@@ -151,3 +151,13 @@ fn keystone_without_networks_of_agents_is_a_warning() {
     );
     assert_eq!(warnings("\"10.0.0.0/24\""), Vec::<String>::new());
 }
+
+#[test]
+fn the_retired_login_option_gets_a_warning_only_if_it_asks_for_no_login() {
+    for (value, count) in [(true, 0), (false, 1)] {
+        let config = parse(&format!("[admin]\nrequire_login = {value}")).expect("valid");
+        let warnings = config.warnings().into_iter();
+        let about_it = warnings.filter(|text| text.contains("require_login"));
+        assert_eq!(about_it.count(), count, "{value}");
+    }
+}

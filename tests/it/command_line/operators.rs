@@ -1,8 +1,8 @@
 //! Tests the operator procedures from the manual on real processes. Covers every command of
 //! `baton cluster`.
 
-use crate::support::eventually;
-use crate::support::rack::{Conductor, Endpoint};
+use crate::support::rack::{Conductor, Endpoint, TOKEN};
+use crate::support::{eventually, rewrite};
 use serde_json::Value;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -361,6 +361,36 @@ fn a_lost_majority_is_replaced_by_what_the_last_one_knows() {
         (last.nodes()?.len() == 2 && last.enroll("after")).then_some(())
     });
     last.stop();
+}
+
+#[test]
+fn with_passwords_a_change_needs_the_token_in_the_data_directory() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut one = conductor(dir.path(), 1);
+    let users = dir.path().join("users");
+    let user = "me:$2b$04$p8Lv1mQ7IpaejVgD7OsuZ.Up4z.0OvsrQ41IV7Tz3CKkgbLoorwDi";
+    std::fs::write(&users, user).expect("writable");
+    let passwords = format!(
+        "[DEFAULT]\nauth_strategy = \"http_basic\"\nhttp_basic_auth_user_file = {users:?}\n"
+    );
+    rewrite(&one.config(), "[DEFAULT]\n", &passwords);
+    // The retired option is still accepted, and opens nothing.
+    let token = format!("token = \"{TOKEN}\"");
+    rewrite(&one.config(), &token, "require_login = false");
+    one.cluster_ok(&["init"]);
+    one.start();
+    eventually("a change", || {
+        let output = one.cluster(&["undrain", "c1"]);
+        output.status.success().then_some(())
+    });
+    let own = one.endpoint.admin();
+    one.cluster_ok(&["undrain", "c1", "--admin", &own]);
+    // Under another address, the command cannot know that it reaches the token's conductor.
+    let other = own.replace("127.0.0.1", "localhost");
+    one.cluster_ok(&["status", "--admin", &other]);
+    let refused = one.cluster_error(&["undrain", "c1", "--admin", &other]);
+    assert!(refused.contains("baton login"), "{refused}");
+    one.stop();
 }
 
 #[test]

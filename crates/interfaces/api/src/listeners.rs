@@ -136,8 +136,8 @@ pub enum ListenError {
 /// Handles a request to the admin listener, which also serves the Bare Metal API. `is_open` means
 /// that the Bare Metal API needs no authentication.
 ///
-/// If Keystone is used and no token is configured for the admin endpoint, callers authenticate as
-/// they do at the Bare Metal API. Cross-site browser requests are refused.
+/// Callers without the admin token authenticate as they do at the Bare Metal API. Cross-site
+/// browser requests are refused.
 pub async fn handle_admin_request<B>(
     operators: &AdminApi,
     api: &PublicApi,

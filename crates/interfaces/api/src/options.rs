@@ -55,8 +55,6 @@ pub struct ApiOptions {
     pub allow_deleting_available_nodes: bool,
     /// How callers are authenticated.
     pub auth: Auth,
-    /// `[admin]require_login`.
-    pub admin_requires_login: bool,
     /// The listener speaks TLS, so links begin with `https`.
     pub tls: bool,
     /// Enabled hardware types and interfaces.
@@ -116,7 +114,6 @@ impl Default for ApiOptions {
             inspection: InspectionOptions::default(),
             require_tls: true,
             serves_files: false,
-            admin_requires_login: false,
             bios_bootloader: false,
             compute_user: None,
             notifies_compute: true,
@@ -172,7 +169,6 @@ impl From<&Config> for ApiOptions {
                 .as_deref()
                 .map(Box::from),
             allow_deleting_available_nodes: config.conductor.allow_deleting_available_nodes,
-            admin_requires_login: config.admin.require_login,
             auth: match config.default.auth_strategy {
                 AuthStrategy::NoAuth => Auth::NoAuth,
                 AuthStrategy::HttpBasic => {

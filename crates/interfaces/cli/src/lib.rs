@@ -128,7 +128,8 @@ impl AdminClient {
     /// conductor of this configuration.
     fn new(config: &Config, other: Option<&str>) -> Result<Self, ClientError> {
         let admin = &config.admin;
-        let address = other.map_or_else(|| reachable(admin.listen).to_string(), str::to_owned);
+        let listener = reachable(admin.listen);
+        let address = other.map_or_else(|| listener.to_string(), str::to_owned);
         let own = admin.cert_file.as_deref();
         let signers: Vec<&Path> = match admin.ca_file.as_deref() {
             Some(file) => vec![file],
@@ -144,6 +145,13 @@ impl AdminClient {
         let urls = urls.ok_or_else(|| {
             ClientError::new("write --admin as HOST:PORT, with commas between several conductors")
         })?;
+        let own_urls = ["http", "https"].map(|scheme| format!("{scheme}://{listener}"));
+        let token = if urls.iter().all(|url| own_urls.contains(url)) {
+            (admin.configured_token()).or_else(|| read_token(&config.admin_token_file()))
+        } else {
+            // The token that the local conductor has generated must never be sent to another one.
+            admin.token.clone()
+        };
         let mut client = match signers.as_slice() {
             [_, ..] => {
                 // The local admin endpoint is contacted by IP address, but its certificate is
@@ -171,12 +179,6 @@ impl AdminClient {
             // The token does not leave this host.
             client.endpoints.clear_text_noted.call_once(|| ());
         }
-        let token = match other {
-            // Use only a configured token. The token that the local conductor has generated must
-            // never be sent to another conductor.
-            Some(_) => admin.token.clone(),
-            None => (admin.configured_token()).or_else(|| read_token(&config.admin_token_file())),
-        };
         if let Some(token) = token {
             client.authenticate(token.expose());
         }

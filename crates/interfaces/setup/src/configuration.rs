@@ -27,6 +27,17 @@ pub const OF_ONE_CONDUCTOR: [(&str, &str); 16] = [
     ("pxe", "tftp_server"),
 ];
 
+/// The comment on `erase_devices_priority`.
+const CLEANING: &str = "\
+# Cleaning removes only partition tables and file systems, unless a project is involved. Without
+# this line, each cleaning overwrites all disks, which can take hours.
+";
+/// An older site keeps its comment, because a changed file restarts the conductor.
+const CLEANING_BEFORE_0_9: &str = "\
+# Cleaning removes only partition tables and file systems. Remove this line before machines go from
+# one tenant to another: cleaning then overwrites all disks, which can take hours.
+";
+
 fn template(site: &Site, layout: &Layout) -> String {
     let (name, address, ports) = (&site.own().name, site.own().address, site.ports());
     let [kernel, ramdisk] = layout.agent();
@@ -67,6 +78,10 @@ fn template(site: &Site, layout: &Layout) -> String {
              max_concurrent_deploy = 1000\nmax_concurrent_clean = 1000\n"
         }
         false => "",
+    };
+    let (login, cleaning) = match site.is_since_0_9 {
+        true => ("", CLEANING),
+        false => ("require_login = true\n", CLEANING_BEFORE_0_9),
     };
     let mut by_arch = String::new();
     if site.arm_agent_sources.is_some() {
@@ -114,13 +129,10 @@ key_file = "{key}"
 
 [admin]
 listen = "{local}:{admin}"
-require_login = true
-
+{login}
 [deploy]
 listen = "{address}:{deploy}"
-# Cleaning removes only partition tables and file systems, unless a project is involved. Without
-# this line, each cleaning overwrites all disks, which can take hours.
-erase_devices_priority = 0
+{cleaning}erase_devices_priority = 0
 {more}
 [inspector]
 update_pxe_enabled = true

@@ -175,6 +175,10 @@ pub(super) struct Site {
     /// Whether a whole fleet may be cleaned and deployed at once.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(super) has_fleet_limits: bool,
+    /// Whether no conductor of 0.8.0 can read the site's `baton.toml`. Other sites keep their file:
+    /// after a rollback, the admin endpoint would be open without `require_login`.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub(super) is_since_0_9: bool,
     /// The branch of the published deploy agent. `None` is `master`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) agent_branch: Option<String>,
@@ -209,6 +213,7 @@ impl Site {
             boots_known_only: true,
             has_site_defaults: true,
             has_fleet_limits: true,
+            is_since_0_9: true,
             agent_branch: Some(STABLE_BRANCH.to_owned()),
             agent_sources: None,
             arm_agent_sources: None,

@@ -1,8 +1,8 @@
 //! Authentication for the admin endpoint. Callers send the token as a bearer token or as the
 //! password of HTTP Basic, which browsers and Prometheus support.
 //!
-//! Without a configured token the endpoint listens on loopback only, and is open to every local
-//! process. With Keystone or `[admin] require_login`, only the API's operators may change anything
+//! Without a configured token the endpoint listens on loopback only, and every local process can
+//! read from it. If the API needs a login, only the API's operators may change anything
 //! ([`AdminToken::admit`]). A backup holds the passwords of all BMCs, so it always needs a token.
 //! Requests from web pages are rejected by their `Host` header.
 //!
@@ -82,15 +82,13 @@ impl AdminToken {
                     .insert(Identity::Admin(unix_user(headers)));
                 return Ok(());
             }
-            let is_required = api.has_projects() || api.options().admin_requires_login;
             let has_keystone_token = headers.contains_key("x-auth-token");
             let needs_login = match right.local_login {
                 LocalLogin::Never => false,
-                LocalLogin::ForTenants => is_required && has_keystone_token,
+                LocalLogin::ForTenants => api.has_projects() && has_keystone_token,
                 LocalLogin::IfOffered => {
                     has_keystone_token || headers.contains_key(header::AUTHORIZATION)
                 }
-                LocalLogin::IfRequired => is_required,
                 LocalLogin::Always => true,
             };
             if !needs_login {

@@ -9,7 +9,8 @@ use percent_encoding::percent_decode_str;
 
 pub(super) const SET_POWER: Action = "baremetal:node:set_power_state";
 
-/// When a caller on the conductor's own host, without the admin token, has to log in.
+/// When a caller on the conductor's own host, without the admin token, has to log in. Nobody has to
+/// if the Bare Metal API needs no login.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum LocalLogin {
     /// The Bare Metal API decides that for its own paths.
@@ -18,9 +19,8 @@ pub(super) enum LocalLogin {
     ForTenants,
     /// Whenever the request has credentials.
     IfOffered,
-    /// With Keystone or `[admin] require_login`.
-    IfRequired,
-    /// The route acts as a user of the Bare Metal API, and must be no way around its login.
+    /// The route changes something or shows secrets, and must be no way around the login of the
+    /// Bare Metal API.
     Always,
 }
 
@@ -68,16 +68,15 @@ pub(super) const READ: Right = Right::new("baremetal:node:get:driver_info", Loca
 pub(super) const OWN_LOGIN: Right = Right::new(READ.action, LocalLogin::IfOffered);
 /// The handler checks the caller's right for each node or operation.
 pub(super) const PER_ITEM: Right = Right::new(READ.action, LocalLogin::Always);
-pub(super) const POWER: Right = Right::new(SET_POWER, LocalLogin::IfRequired);
+pub(super) const POWER: Right = Right::new(SET_POWER, LocalLogin::Always);
 /// Secrets in the resources of a BMC are not masked.
 pub(super) const READ_BMC: Right = Right {
     action: "baremetal:node:update:driver_info",
-    ..Right::new(READ.action, LocalLogin::IfRequired)
+    ..Right::new(READ.action, LocalLogin::Always)
 };
 /// Even a preview connects to any host, as a new node would.
 pub(super) const ENROLL: Right = Right::new("baremetal:node:create", LocalLogin::Always);
-pub(super) const ADMIN: Right = Right::new("baremetal:node:delete", LocalLogin::IfRequired);
-pub(super) const ADMIN_LOGIN: Right = Right::new(ADMIN.action, LocalLogin::Always);
+pub(super) const ADMIN: Right = Right::new("baremetal:node:delete", LocalLogin::Always);
 
 /// The method, the path pattern and the right of each route.
 #[derive(Default)]

@@ -2,9 +2,7 @@
 //! OpenAPI document.
 
 use super::openapi::{Describe, Document, Signature};
-use super::rights::{
-    ADMIN, ADMIN_LOGIN, ENROLL, OWN_LOGIN, PER_ITEM, POWER, READ, READ_BMC, Right, Rights,
-};
+use super::rights::{ADMIN, ENROLL, OWN_LOGIN, PER_ITEM, POWER, READ, READ_BMC, Right, Rights};
 use super::{
     Admin, attention, baselines, bmcs, bulk, cluster, compute, conductors, configuration,
     corrections, details, dry_run, enroll, fleet, import, locks, logs, members, nodes, operations,
@@ -89,7 +87,7 @@ fn routes() -> Routes {
             "Reads BIOS settings and firmware versions now, and records them.")
         .add(POST, "/admin/v1/nodes/{node}/dry-run", ADMIN, dry_run::run,
             "What clean or service steps would change on the machine. Changes nothing.")
-        .add(POST, "/admin/v1/nodes/{node}/qualify", ADMIN_LOGIN, qualify::start,
+        .add(POST, "/admin/v1/nodes/{node}/qualify", ADMIN, qualify::start,
             "Tests the machine for what baton relies on, and reports each check in a line of JSON.")
         .add(GET, "/admin/v1/summary", READ, cluster::summary,
             "Number of nodes by power state, provision state and fault")
@@ -119,9 +117,9 @@ fn routes() -> Routes {
             "The calls to BMCs of each conductor, the slowest BMCs, and the BMCs that refuse the login.")
         .add(POST, "/admin/v1/bmcs/try", ADMIN, bmcs::try_login,
             "Logs in to a BMC that is not enrolled, and reads the power state.")
-        .add(POST, "/admin/v1/import/select", ADMIN_LOGIN, import::select,
+        .add(POST, "/admin/v1/import/select", ADMIN, import::select,
             "Applies a selector to nodes of Ironic.")
-        .add(PUT, "/admin/v1/import/nodes/{node}", ADMIN_LOGIN, import::complete,
+        .add(PUT, "/admin/v1/import/nodes/{node}", ADMIN, import::complete,
             "Stores the parts of an imported node that the Bare Metal API cannot set.")
         .add(GET, "/admin/v1/import/nodes/{node}", READ, import::show,
             "Whether the BMC password has changed since the import.")
@@ -177,17 +175,17 @@ fn routes() -> Routes {
             "Makes another conductor the leader")
         .add(GET, "/admin/v1/cluster/backup", READ, members::backup,
             "A backup of all records, including BMC passwords.")
-        .add(GET, "/admin/v1/logs", ADMIN_LOGIN, logs::show,
+        .add(GET, "/admin/v1/logs", ADMIN, logs::show,
             "The recent logs of all conductors, without secrets.")
         .add(GET, "/admin/v1/endpoints", READ, users::endpoints,
             "The URLs at which a client can log in.")
         .add(GET, "/admin/v1/whoami", OWN_LOGIN, users::whoami,
             "The name and the role of the caller.")
-        .add(GET, "/admin/v1/users", ADMIN_LOGIN, users::list,
+        .add(GET, "/admin/v1/users", ADMIN, users::list,
             "The users that all conductors share.")
-        .add(POST, "/admin/v1/users", ADMIN_LOGIN, users::add,
+        .add(POST, "/admin/v1/users", ADMIN, users::add,
             "Adds a user, and returns their token.")
-        .add(DELETE, "/admin/v1/users/{user}", ADMIN_LOGIN, users::revoke,
+        .add(DELETE, "/admin/v1/users/{user}", ADMIN, users::revoke,
             "Removes a user, whose token then works no more.")
         .add(GET, "/admin/v1/bulk/{action}", PER_ITEM, bulk::preview,
             "The nodes that a bulk action would take. Changes nothing.")
@@ -199,9 +197,9 @@ fn routes() -> Routes {
         .require(POST, "/admin/v1/bulk/sync", ADMIN)
         .add(POST, "/admin/v1/bulk/deploy/user-data", PER_ITEM, bulk::deploy::check_user_data,
             "What cloud-init would drop from the user data of a deployment. Changes nothing.")
-        .add(POST, "/admin/v1/bulk/passwords/preview", ADMIN_LOGIN, bulk::passwords::preview,
+        .add(POST, "/admin/v1/bulk/passwords/preview", ADMIN, bulk::passwords::preview,
             "The BMC accounts that a change of passwords would take. Changes nothing.")
-        .add(POST, "/admin/v1/bulk/passwords", ADMIN_LOGIN, bulk::passwords::run,
+        .add(POST, "/admin/v1/bulk/passwords", ADMIN, bulk::passwords::run,
             "Changes or stores BMC passwords, and reports each node in a line of JSON.")
         .add(POST, "/admin/v1/enroll/preview", ENROLL, enroll::preview,
             "What the enrollment of a list of machines would do.")
@@ -213,14 +211,14 @@ fn routes() -> Routes {
             "Lets a bulk action begin no further machine.")
         .add(GET, "/admin/v1/rollouts", READ, rollouts::list,
             "All rollouts, the newest first, and the conductor that drives them.")
-        .add(POST, "/admin/v1/rollouts", ADMIN_LOGIN, rollouts::create::run,
+        .add(POST, "/admin/v1/rollouts", ADMIN, rollouts::create::run,
             "Starts a rollout, which runs a baseline on these nodes.")
         .add(GET, "/admin/v1/rollouts/{rollout}", READ, rollouts::show,
             "A rollout with its machines that are in progress or have failed.")
-        .add(POST, "/admin/v1/rollouts/{rollout}/pause", ADMIN_LOGIN, order(Order::Pause),
+        .add(POST, "/admin/v1/rollouts/{rollout}/pause", ADMIN, order(Order::Pause),
             "Starts no further machine until the rollout is resumed.")
-        .add(POST, "/admin/v1/rollouts/{rollout}/resume", ADMIN_LOGIN, order(Order::Run),
+        .add(POST, "/admin/v1/rollouts/{rollout}/resume", ADMIN, order(Order::Run),
             "Continues a rollout that is paused or stopped.")
-        .add(POST, "/admin/v1/rollouts/{rollout}/cancel", ADMIN_LOGIN, order(Order::Cancel),
+        .add(POST, "/admin/v1/rollouts/{rollout}/cancel", ADMIN, order(Order::Cancel),
             "Never starts a further machine.")
 }

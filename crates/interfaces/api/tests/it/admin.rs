@@ -903,12 +903,58 @@ async fn an_operator_without_the_token_signs_in_as_a_user_of_the_api() {
             status == 401
         );
     }
-    // Without Keystone there are no projects, so scripts on the conductor's host need no login for
-    // the admin API.
+    // Scripts on the conductor's host read from the admin API without a login.
     let request = Request::get("/admin/v1/fleet").body(Full::new(Bytes::new()));
     let response =
         handle_admin_request(&operators, &world.api, false, request.expect("valid")).await;
     assert_eq!(response.status(), 200);
+}
+
+/// The routes come from the OpenAPI document, so that a new one is covered too.
+#[tokio::test]
+async fn with_passwords_no_local_process_changes_anything_without_a_login() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let file = users(dir.path(), "secret");
+    let world = World::with(|options| options.auth = Auth::HttpBasic(file));
+    let operators = admin(&world);
+    let status = async |method: &str, path: &str, login: Option<&str>| {
+        let mut request = Request::builder().method(method).uri(path);
+        if let Some(login) = login {
+            request = request.header("authorization", login);
+        }
+        let request = request.body(Full::new(Bytes::new())).expect("valid");
+        let response = handle_admin_request(&operators, &world.api, false, request).await;
+        response.status().as_u16()
+    };
+    let (_, document) =
+        admin_request(&operators, Method::GET, "/admin/v1/openapi.json", None).await;
+    let document: Value = serde_json::from_slice(&document).expect("JSON");
+    let mut changes = vec![("POST".to_owned(), "/admin/v1/bulk/sync".to_owned())];
+    for (path, methods) in document["paths"].as_object().expect("paths") {
+        let methods = methods.as_object().expect("methods").keys();
+        let changing = methods.filter(|method| *method != "get");
+        changes.extend(changing.map(|one| (one.to_uppercase(), path.replace(['{', '}'], ""))));
+    }
+    assert!(changes.len() > 30, "{changes:?}");
+    for (method, path) in &changes {
+        assert_eq!(status(method, path, None).await, 401, "{method} {path}");
+    }
+    for (login, expected) in [
+        (basic("me:wrong"), 401),
+        (basic("me:secret"), 404),
+        ("Bearer d4awn".to_owned(), 404),
+    ] {
+        let found = status("DELETE", "/admin/v1/nodes/none/pin", Some(&login)).await;
+        assert_eq!(found, expected, "{login}");
+    }
+    for path in [
+        "/",
+        "/metrics",
+        "/metrics/machines",
+        "/admin/v1/corrections",
+    ] {
+        assert_eq!(status("GET", path, None).await, 200, "{path}");
+    }
 }
 
 #[tokio::test]
