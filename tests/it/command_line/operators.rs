@@ -1,11 +1,13 @@
 //! Tests the operator procedures from the manual on real processes. Covers every command of
 //! `baton cluster`.
 
+use crate::support::namespace::Namespace;
 use crate::support::rack::{Conductor, Endpoint, TOKEN};
-use crate::support::{eventually, rewrite};
+use crate::support::{eventually, rewrite, succeeds};
 use serde_json::Value;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
+use std::sync::Arc;
 
 fn conductor(root: &Path, n: usize) -> Conductor {
     let host = format!("c{n}");
@@ -443,4 +445,57 @@ fn an_https_address_never_gets_the_token_in_plain_text() {
     let mut first = [0; 2];
     stream.read_exact(&mut first).expect("a request");
     assert_eq!(first, [22, 3], "a TLS handshake record");
+}
+
+/// The conductor has no TLS, so a command that succeeds has sent the token in clear text.
+#[test]
+#[ignore = "needs root"]
+fn another_host_gets_the_token_in_plain_text_only_on_request() {
+    let (server, client) = (Arc::new(Namespace::new()), Namespace::new());
+    let link = format!(
+        "link add near type veth peer name far netns {}",
+        client.id()
+    );
+    server.ip(&[
+        &link,
+        "address add 192.0.2.3/24 dev near",
+        "link set near up",
+    ]);
+    client.ip(&["address add 192.0.2.2/24 dev far", "link set far up"]);
+    // The conductor has a secondary address, and the client can bind any, as with keepalived.
+    server.ip(&["address add 192.0.2.1/24 dev near"]);
+    let nonlocal = "echo 1 > /proc/sys/net/ipv4/ip_nonlocal_bind";
+    succeeds(client.command("sh").args(["-c", nonlocal]));
+    let endpoint = Endpoint {
+        ip: [192, 0, 2, 1].into(),
+        port: 6385,
+        namespace: Some(server),
+    };
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut one = Conductor::new("c1", endpoint, dir.path(), "");
+    // Without certificates, conductors reach each other only on loopback.
+    rewrite(&one.config(), "192.0.2.1:6387", "127.0.0.1:6387");
+    one.cluster_ok(&["init"]);
+    one.start();
+    eventually("the status on the conductor's own host", || status(&one));
+
+    let from_afar = |arguments: &[&str]| {
+        let mut baton = client.command(crate::support::BATON);
+        baton.args(["cluster", "status", "--config"]);
+        let output = baton.arg(one.config()).args(arguments).output();
+        output.expect("baton runs")
+    };
+    for arguments in [
+        &[][..],
+        &["--admin", "192.0.2.1:6386"],
+        &["--admin", "192.0.2.1:1,192.0.2.1:6386"],
+    ] {
+        let output = from_afar(arguments);
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success(), "{arguments:?}");
+        assert!(error.contains("--admin http://HOST:PORT"), "{error}");
+    }
+    let output = from_afar(&["--admin", "http://192.0.2.1:6386"]);
+    assert!(output.status.success(), "{output:?}");
+    one.stop();
 }

@@ -2,12 +2,9 @@
 
 use baton_http::{HttpRequest, NoResponse, Transport};
 use baton_model::url::Url;
-use baton_terminal::output;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use hyper::header::AUTHORIZATION;
 use hyper::{Method, Uri};
-use std::net::IpAddr;
-use std::sync::Once;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -24,15 +21,32 @@ pub(crate) struct Endpoints {
     current: AtomicUsize,
     /// Whether `current` was probed, and has not failed since.
     is_chosen: AtomicBool,
-    /// Completed when credentials in clear text need no further warning.
-    pub(crate) clear_text_noted: Once,
 }
 
 /// Whether a URL names this host by a loopback address.
 pub(crate) fn is_local(url: &str) -> bool {
     let url: Uri = url.parse().unwrap_or_default();
     let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
-    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+    let ip = host.parse::<IpAddr>().map(|ip| ip.to_canonical());
+    // A connection to the unspecified address goes to loopback.
+    host.eq_ignore_ascii_case("localhost")
+        || ip.is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified())
+}
+
+/// Whether this host has the address, so that packets to it pass only the loopback interface. The
+/// kernel then has a route from the address to itself. This sends no packet.
+pub(crate) fn is_on_this_host(address: SocketAddr) -> bool {
+    // With `ip_nonlocal_bind`, any address can be bound. IPv4 then refuses to connect, but IPv6
+    // does not, so there the kernel chooses the source.
+    let source: IpAddr = match address {
+        SocketAddr::V4(_) => address.ip(),
+        SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+    };
+    let source = UdpSocket::bind((source, 0)).and_then(|socket| {
+        socket.connect(address)?;
+        socket.local_addr()
+    });
+    source.is_ok_and(|source| source.ip() == address.ip())
 }
 
 /// Splits the value of `--admin` into its addresses.
@@ -40,8 +54,8 @@ pub(crate) fn addresses(list: &str) -> impl Iterator<Item = &str> {
     list.split([',', ';', ' ']).filter(|one| !one.is_empty())
 }
 
-/// Returns the URLs to try for the value of `--admin`, or `None` if it is not valid. Without a
-/// CA or a scheme, another host is tried with TLS first.
+/// Returns the URLs for the value of `--admin`, or `None` if it is not valid. Another host gets
+/// plain HTTP only with `http://`: after a fallback, whoever can disturb TLS could read the login.
 pub(crate) fn admin_urls(list: &str, has_ca: bool) -> Option<Vec<String>> {
     let mut urls = Vec::new();
     for address in addresses(list) {
@@ -56,7 +70,6 @@ pub(crate) fn admin_urls(list: &str, has_ca: bool) -> Option<Vec<String>> {
         match scheme.as_str() {
             "http://" if !has_ca => urls.push(plain),
             "" if !has_ca && is_local(&plain) => urls.push(plain),
-            "" if !has_ca => urls.extend([tls, plain]),
             "" | "http://" | "https://" => urls.push(tls),
             _ => return None,
         }
@@ -71,7 +84,6 @@ impl Endpoints {
             urls,
             current: AtomicUsize::new(0),
             is_chosen: AtomicBool::new(false),
-            clear_text_noted: Once::new(),
         }
     }
 
@@ -108,22 +120,13 @@ impl Endpoints {
         }
     }
 
-    async fn choose(&self, http: &Transport, request: &HttpRequest) -> &str {
+    async fn choose(&self, http: &Transport) -> &str {
         if self.urls.len() > 1 && !self.is_chosen.load(Relaxed) {
             self.current
                 .store(Box::pin(self.probe(http)).await.unwrap_or(0), Relaxed);
             self.is_chosen.store(true, Relaxed);
         }
-        let url = self.current();
-        if request.headers().contains_key(AUTHORIZATION)
-            && Url::split(url).has_scheme("http")
-            && !is_local(url)
-        {
-            let text =
-                format!("{url} has no TLS, so others in the network can read your credentials");
-            self.clear_text_noted.call_once(|| output::warn(&text));
-        }
-        url
+        self.current()
     }
 
     /// Sends a request, whose URI is a path, with `attempt`. Another conductor gets the request
@@ -134,14 +137,14 @@ impl Endpoints {
         request: HttpRequest,
         attempt: impl Fn(HttpRequest) -> F,
     ) -> Result<T, NoResponse> {
-        let first = self.choose(http, &request).await;
+        let first = self.choose(http).await;
         let error = match attempt(sent_to(first, &request)).await {
             Ok(response) => return Ok(response),
             Err(error) => error,
         };
         self.forget();
         if request.method().is_safe() || matches!(error, NoResponse::Connect(_)) {
-            let next = self.choose(http, &request).await;
+            let next = self.choose(http).await;
             if next != first {
                 return attempt(sent_to(next, &request)).await;
             }
@@ -226,12 +229,20 @@ mod tests {
     }
 
     #[test]
-    fn another_host_is_tried_with_tls_first() {
+    fn another_host_gets_plain_http_only_on_request() {
         let urls = |list, has_ca| admin_urls(list, has_ca).map(|all| all.join(" "));
         assert_eq!(
-            urls("c1:1, [::1]:2/", false).unwrap(),
-            "https://c1:1 http://c1:1 http://[::1]:2"
+            urls("c1:1, [::1]:2/ http://c2:1 localhost.example:1", false).unwrap(),
+            "https://c1:1 http://[::1]:2 http://c2:1 https://localhost.example:1"
         );
+        for own in [
+            "LocalHost:1",
+            "127.0.0.2:1",
+            "0.0.0.0:1",
+            "[::ffff:127.0.0.1]:1",
+        ] {
+            assert_eq!(urls(own, false).unwrap(), format!("http://{own}"));
+        }
         assert_eq!(
             urls("c1:1;http://c2:1", true).unwrap(),
             "https://c1:1 https://c2:1"

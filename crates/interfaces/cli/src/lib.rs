@@ -140,7 +140,9 @@ impl AdminClient {
                 .chain(config.cluster.ca_file.as_deref().filter(|_| own.is_some()))
                 .collect(),
         };
-        let scheme = if other.is_none() { "http://" } else { "" };
+        // The configuration can be a copy from another host.
+        let is_here = other.is_none() && endpoints::is_on_this_host(listener);
+        let scheme = if is_here { "http://" } else { "" };
         let urls = endpoints::admin_urls(&format!("{scheme}{address}"), !signers.is_empty());
         let urls = urls.ok_or_else(|| {
             ClientError::new("write --admin as HOST:PORT, with commas between several conductors")
@@ -151,6 +153,12 @@ impl AdminClient {
         } else {
             // The token that the local conductor has generated must never be sent to another one.
             admin.token.clone()
+        };
+        let assumes_tls = |url: &String| url.starts_with("https:") && !address.contains(url);
+        let advice = if signers.is_empty() && urls.iter().any(assumes_tls) {
+            "if it has no TLS, write --admin http://HOST:PORT, which sends your login in clear text"
+        } else {
+            "use --admin HOST:PORT for another one"
         };
         let mut client = match signers.as_slice() {
             [_, ..] => {
@@ -175,18 +183,13 @@ impl AdminClient {
             }
             [] => Client::new(urls),
         };
-        if other.is_none() {
-            // The token does not leave this host.
-            client.endpoints.clear_text_noted.call_once(|| ());
-        }
         if let Some(token) = token {
             client.authenticate(token.expose());
         }
         let uid = || rustix::process::getuid().as_raw().to_string();
         client.unix_user = Some(baton_config::user::name().unwrap_or_else(uid));
-        let unreachable_message = format!(
-            "no conductor responds at the admin endpoint {address}; use --admin HOST:PORT for another one"
-        );
+        let unreachable_message =
+            format!("no conductor responds at the admin endpoint {address}; {advice}");
         Ok(Self {
             client,
             unreachable_message,
