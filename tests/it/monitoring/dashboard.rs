@@ -83,6 +83,12 @@ fn each_role_works_on_machines_in_a_browser() {
     run_with_a_login("dashboard_users.py", "600");
 }
 
+#[test]
+#[ignore = "needs programs"]
+fn the_end_of_a_login_reaches_every_tab() {
+    run_with_a_login("dashboard_logins.py", "10");
+}
+
 /// Runs a script against a cluster whose second conductor needs a login and has no Nova.
 fn run_with_a_login(script: &str, sync_interval_s: &str) {
     let data = tempfile::tempdir().expect("a directory");

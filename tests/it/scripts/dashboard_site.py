@@ -191,9 +191,11 @@ with sync_playwright() as playwright:
     assert ask("/v1/nodes/n2")["provision_updated_at"] != deployed_at
     assert ask("/admin/v1/rollouts")["rollouts"] == []
 
-    # The image and the key outlast the page. Nothing else is stored.
+    # The image and the key outlast the page. Nothing else is stored, except the random value of the sign-in.
     def stored() -> Any:
-        return {name: json.loads(text) for name, text in page.evaluate("() => ({ ...localStorage })").items()}
+        found = page.evaluate("() => ({ ...localStorage })")
+        assert re.fullmatch(r"\d+(-\d+){3}", found.pop("session"))
+        return {name: json.loads(text) for name, text in found.items()}
 
     def mock_deployment(source: str, checksum: str) -> None:
         summary = {"total": 1, "done": 1, "failed": 0}

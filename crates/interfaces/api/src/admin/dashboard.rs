@@ -13,7 +13,7 @@ macro_rules! files {
     };
 }
 
-static FILES: [(&str, &str, &str); 28] = files! {
+static FILES: [(&str, &str, &str); 30] = files! {
     "index.html": "text/html; charset=utf-8",
     "style.css": "text/css; charset=utf-8",
     "add.js": "text/javascript; charset=utf-8",
@@ -33,12 +33,14 @@ static FILES: [(&str, &str, &str); 28] = files! {
     "fleet.js": "text/javascript; charset=utf-8",
     "history.js": "text/javascript; charset=utf-8",
     "lifecycle.js": "text/javascript; charset=utf-8",
+    "login.js": "text/javascript; charset=utf-8",
     "machine.js": "text/javascript; charset=utf-8",
     "nodes.js": "text/javascript; charset=utf-8",
     "operations.js": "text/javascript; charset=utf-8",
     "progress.js": "text/javascript; charset=utf-8",
     "racks.js": "text/javascript; charset=utf-8",
     "sensors.js": "text/javascript; charset=utf-8",
+    "signin.js": "text/javascript; charset=utf-8",
     "status.js": "text/javascript; charset=utf-8",
     "terminal.js": "text/javascript; charset=utf-8",
     "user.js": "text/javascript; charset=utf-8",

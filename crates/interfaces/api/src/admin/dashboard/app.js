@@ -1,15 +1,17 @@
 // The dashboard: which view is shown, and when it is drawn anew.
 
-import { $, ask, count, el, offline } from './draw.js';
+import { $, NEEDS_LOGIN, ask, count, el, offline } from './draw.js';
 import { add } from './add.js';
 import { attention } from './attention.js';
 import { baselines } from './baselines.js';
 import { cluster } from './cluster.js';
 import { bmcEvents } from './events.js';
 import { fleet } from './fleet.js';
+import { currentLogin, forgetEnd, lastEnd } from './login.js';
 import { machine } from './machine.js';
 import { operations } from './operations.js';
 import { racks } from './racks.js';
+import { afterSignIn } from './signin.js';
 import { showUser } from './user.js';
 
 const EVERY_MS = 2000;
@@ -47,7 +49,9 @@ const open = () => {
     const is = link.hash.replace(/^#\/?/, '') === name;
     if (is) link.setAttribute('aria-current', 'page'); else link.removeAttribute('aria-current');
   }
-  view = VIEWS[name]({ root: $('view'), rest, query });
+  // On the admin endpoint, most views would still have data without the login.
+  document.body.toggleAttribute('data-signed-out', Boolean(lastEnd()));
+  view = lastEnd() ? {} : VIEWS[name]({ root: $('view'), rest, query });
   refresh();
 };
 
@@ -70,10 +74,22 @@ const elsewhere = () => others.map((one) => {
 });
 
 const refresh = async () => {
-  if (running || document.hidden) return;
+  if (running || (document.hidden && !currentLogin())) return;
   running = true;
   const shown = view;
   try {
+    if (document.hidden) {
+      // The end of the login must not wait until somebody looks at this tab.
+      await showUser();
+      return;
+    }
+    if (lastEnd()) {
+      // The refusal shows the form. Without one, the site needs no login now, or the browser has one.
+      await ask(NEEDS_LOGIN);
+      forgetEnd();
+      open();
+      return;
+    }
     const [members, summary] = await Promise.all([ask('/admin/v1/members'), ask('/admin/v1/summary'), showUser()]);
     // At each refresh, because a forwarded port can lead to another site later.
     showSite(summary.site ?? '');
@@ -109,6 +125,6 @@ document.addEventListener('keydown', (event) => {
 });
 addEventListener('hashchange', () => { open(); $('view').focus({ preventScroll: true }); scrollTo(0, 0); });
 document.addEventListener('visibilitychange', refresh);
-for (const form of document.querySelectorAll('.signin')) form.addEventListener('submit', refresh);
+afterSignIn(open);
 setInterval(refresh, EVERY_MS);
 open();

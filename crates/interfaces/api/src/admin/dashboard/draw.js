@@ -1,5 +1,7 @@
 // What all views draw with. Text from machines and users only ever becomes text nodes.
 
+import { currentLogin, endLogin, lastEnd, loginSignal } from './login.js';
+
 export const $ = (id) => document.getElementById(id);
 
 export const el = (tag, attributes = {}, ...children) => {
@@ -109,17 +111,19 @@ const tell = (place, words) => {
   place.hidden = words.length === 0;
 };
 
+export const clearTrouble = () => tell($('trouble'), []);
+
 /** What went wrong with something that the user wanted; it stays until he has read it. */
 export const trouble = (text) => {
-  tell($('trouble'), [prose(text), ' ', el('button', { type: 'button', onclick: () => tell($('trouble'), []) }, 'Close')]);
+  tell($('trouble'), [prose(text), ' ', el('button', { type: 'button', onclick: clearTrouble }, 'Close')]);
   scrollTo(0, 0);
 };
 
 /** Whether the conductor answers. */
 export const offline = (...words) => tell($('offline'), words);
 
-/** The headers with the user's password or token of Keystone are stored for as long as this tab is open. */
-const LOGIN = 'login';
+/** How long a request waits for its response, unless it says otherwise. */
+const LIMIT_MS = 15000;
 
 /**
  * The browser's own dialog for passwords closes when a request times out, and opens again at each refresh. A request that omits the
@@ -129,13 +133,11 @@ const credentials = fetch('/', { method: 'HEAD', credentials: 'omit', redirect: 
   .then((reply) => (reply.ok ? 'omit' : 'same-origin'), () => 'same-origin');
 
 /** Shows the form for this `WWW-Authenticate` header. */
-const askForLogin = (challenge, wasRefused) => {
+const askForLogin = (challenge) => {
   const form = $(challenge.startsWith('Keystone') ? 'signin-token' : 'signin-password');
-  sessionStorage.removeItem(LOGIN);
-  $('signout').hidden = true;
   if (form.hidden) {
     form.hidden = false;
-    form.querySelector('[role=alert]').hidden = !wasRefused;
+    form.querySelector('.ended').hidden = lastEnd() !== 'refused';
     form.querySelector('input').focus();
   }
 };
@@ -144,24 +146,27 @@ const parse = (text) => {
   try { return JSON.parse(text); } catch { return null; }
 };
 
+const request = async (path, login, { method = 'GET', body, signal }) => fetch(path, {
+  method,
+  credentials: await credentials,
+  headers: {
+    'x-openstack-ironic-api-version': 'latest',
+    ...(method === 'GET' ? {} : { 'content-type': 'application/json' }),
+    ...login,
+  },
+  body: body === undefined ? undefined : JSON.stringify(body),
+  signal: signal ? AbortSignal.any([loginSignal, signal]) : loginSignal,
+});
+
 /** Sends a request to the conductor. An error response is thrown, with its text. */
 const send = async (path, method, body, signal) => {
-  const login = sessionStorage.getItem(LOGIN);
-  const reply = await fetch(path, {
-    method,
-    credentials: await credentials,
-    headers: {
-      'x-openstack-ironic-api-version': 'latest',
-      ...(method === 'GET' ? {} : { 'content-type': 'application/json' }),
-      ...parse(login),
-    },
-    body: body === undefined ? undefined : JSON.stringify(body),
-    signal,
-  });
+  const login = currentLogin();
+  const reply = await request(path, login, { method, body, signal });
   if (reply.ok) return reply;
   const refusal = parse(await reply.text());
-  const needsLogin = reply.status === 401 && login === sessionStorage.getItem(LOGIN);
-  if (needsLogin) askForLogin(reply.headers.get('www-authenticate') ?? '', Boolean(login));
+  if (reply.status === 401 && login === currentLogin()) {
+    if (login) endLogin('refused'); else askForLogin(reply.headers.get('www-authenticate') ?? '');
+  }
   let fault = refusal?.error_message;
   try { if (typeof fault === 'string') fault = JSON.parse(fault); } catch { /* it is plain text */ }
   const text = refusal?.error?.message ?? refusal?.error ?? fault?.faultstring ?? `${path}: HTTP ${reply.status}`;
@@ -174,28 +179,13 @@ const send = async (path, method, body, signal) => {
  * The JSON document of a response, or null.
  * @type {(path: string, method?: string, body?: unknown, limitMs?: number) => Promise<any>}
  */
-export const ask = async (path, method = 'GET', body = undefined, limitMs = 15000) => parse(await (await send(path, method, body, AbortSignal.timeout(limitMs))).text());
+export const ask = async (path, method = 'GET', body = undefined, limitMs = LIMIT_MS) => parse(await (await send(path, method, body, AbortSignal.timeout(limitMs))).text());
 
-const onSignIn = (form, headers) => form.addEventListener('submit', (event) => {
-  event.preventDefault();
-  sessionStorage.setItem(LOGIN, JSON.stringify(headers()));
-  form.reset();
-  form.hidden = true;
-  $('signout').hidden = false;
-  tell($('trouble'), []);
-  // Most views need no login, so they would not notice a wrong one. `send` shows the form again.
-  ask('/v1/nodes?limit=1').catch(() => null);
-});
-onSignIn($('signin-token'), () => ({ 'x-auth-token': $('token').value.trim() }));
-onSignIn($('signin-password'), () => {
-  const pair = new TextEncoder().encode(`${$('user').value.trim()}:${$('password').value}`);
-  return { authorization: `Basic ${btoa(String.fromCodePoint(...pair))}` };
-});
-$('signout').hidden = !sessionStorage.getItem(LOGIN);
-$('signout').addEventListener('click', () => {
-  sessionStorage.removeItem(LOGIN);
-  location.reload();
-});
+/** A path that needs a login if the site has any. Most views need none on the admin endpoint. */
+export const NEEDS_LOGIN = '/v1/nodes?limit=1';
+
+/** Whether the conductor refuses these headers as a login. Other errors are left to the regular refresh. */
+export const isRefused = (login) => request(NEEDS_LOGIN, login, { signal: AbortSignal.timeout(LIMIT_MS) }).then(({ status }) => status === 401, () => false);
 
 const readLines = async (reply, onLine) => {
   const reader = reply.body.pipeThrough(new TextDecoderStream()).getReader();

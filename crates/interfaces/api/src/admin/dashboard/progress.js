@@ -1,6 +1,7 @@
 // The progress of running bulk actions, for each machine, and their failures by cause.
 
 import { count, el, lines, machines, node, prose, table } from './draw.js';
+import { loginSignal } from './login.js';
 import { CARE, marked } from './status.js';
 
 /** More rows than anybody reads. An emergency power-off does not stop, so it can have thousands of failures. */
@@ -13,9 +14,11 @@ const [DONE, RUNNING, FAILED] = [CARE[0], CARE[1], CARE[3]];
 /** The panels of all actions. They outlast the view that shows them, as their requests do. */
 export const panels = el('div', { class: 'contents' });
 
-// The conductor starts no further machine once the request is closed.
+export const hasRunningAction = () => Boolean(panels.querySelector('.unfinished'));
+
+// The conductor starts no further machine once the request is closed. The end of a login has closed it already.
 addEventListener('beforeunload', (event) => {
-  if (panels.querySelector('.unfinished')) event.preventDefault();
+  if (hasRunningAction() && !loginSignal.aborted) event.preventDefault();
 });
 
 /** The cause of a group lacks the words that differ between its machines, so one whole error stands for all. */

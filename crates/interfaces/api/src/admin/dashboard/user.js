@@ -2,7 +2,8 @@
 // @ts-check
 
 import { get } from './api.js';
-import { ask, el } from './draw.js';
+import { NEEDS_LOGIN, ask, el } from './draw.js';
+import { endLogin } from './login.js';
 
 /** @typedef {'reader' | 'power' | 'member' | 'admin'} Role */
 
@@ -11,11 +12,7 @@ const ROLES = { reader: 'read only', power: 'power only', member: 'member', admi
 
 const label = el('span', { id: 'whoami', hidden: true });
 // The refusal says which kind of login the site has, and `ask` shows the form for it.
-const signIn = el(
-  'button',
-  { type: 'button', id: 'signin', hidden: true, onclick: () => ask('/v1/nodes?limit=1').catch(() => null) },
-  'Sign in',
-);
+const signIn = el('button', { type: 'button', id: 'signin', hidden: true, onclick: () => ask(NEEDS_LOGIN).catch(() => null) }, 'Sign in');
 document.getElementById('signout')?.before(label, signIn);
 
 /**
@@ -24,8 +21,19 @@ document.getElementById('signout')?.before(label, signIn);
  */
 export const hasRole = (role) => Object.keys(ROLES).indexOf(document.body.dataset.role ?? '') >= Object.keys(ROLES).indexOf(role);
 
+let wasAdmitted = false;
+
 export const showUser = async () => {
-  const { user, role, observing = false } = await get('/admin/v1/whoami', {});
+  const {
+    user,
+    role,
+    observing = false,
+  } = await get('/admin/v1/whoami', {}).catch((error) => {
+    // With `[admin] token`, the browser has the login, and the page sees only that it has ended.
+    if (error.status === 401 && wasAdmitted) endLogin('refused');
+    throw error;
+  });
+  wasAdmitted = true;
   document.body.dataset.role = role;
   document.body.toggleAttribute('data-observing', observing);
   label.replaceChildren(user ? el('b', { title: user }, user) : '', ' ', el('small', {}, observing ? 'observing' : ROLES[role]));
