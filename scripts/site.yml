@@ -205,3 +205,4 @@ nav:
           - docs/adr/0076-one-judge-and-seeds-that-choose.md
           - docs/adr/0077-reinstall-on-the-recorded-disk.md
           - docs/adr/0079-own-the-preparation-of-an-image.md
+          - docs/adr/0080-erase-between-holders.md

@@ -42,10 +42,14 @@ class Volume:
         """Removes the signatures. The data stays recoverable."""
         self.content = self.array = None
 
+    def covers(self, other: Volume) -> bool:
+        """A partition begins where a former one with its number did."""
+        return self.label == other.label and self.size >= other.size
+
     def shred(self) -> None:
         self.wipe()
         for disk, part in self.extents():
-            disk.traces = [(data, place) for data, place in disk.traces if part not in (disk, place)]
+            disk.traces = [(data, place) for data, place in disk.traces if part is not disk and not part.covers(place)]
 
     def store(self, data: Data) -> None:
         self.content = data

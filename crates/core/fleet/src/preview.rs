@@ -39,7 +39,7 @@ impl Action {
     /// Returns why the action would fail at once for a machine that the operator names.
     #[must_use]
     pub fn refusal(self, state: &ClusterState, node: &NodeRecord) -> Option<Failure> {
-        self.first_failure(state, node, true)
+        self.first_failure(state, node, true, Provided::default())
     }
 
     fn first_failure(
@@ -47,6 +47,7 @@ impl Action {
         state: &ClusterState,
         node: &NodeRecord,
         is_named: bool,
+        provided: Provided,
     ) -> Option<Failure> {
         let view = &View {
             state,
@@ -67,7 +68,7 @@ impl Action {
             Self::Abort => check_first(&Abort, view),
             Self::Adopt => check_first(&Adopt, view),
             Self::Retire => check_first(&Retire::Begin(None), view),
-            Self::Remove => check_first(&Retire::Remove { is_named }, view),
+            Self::Remove => check_first(&Retire::Remove { is_named, provided }, view),
             _ => Ok(()),
         };
         result.err()
@@ -80,12 +81,13 @@ impl Action {
         state: &ClusterState,
         select: &str,
         nodes: &[Arc<NodeRecord>],
+        provided: Provided,
     ) -> Vec<FailureCause> {
         let mut summary = Summary::default();
         for node in nodes {
             // A power action can have a whole fleet in its selector, and needs no search in it.
             let is_named = self != Self::Remove || selector_names(select, node);
-            if let Some(failure) = self.first_failure(state, node, is_named) {
+            if let Some(failure) = self.first_failure(state, node, is_named, provided) {
                 summary.fail(node.label(), &failure);
             }
         }
@@ -108,7 +110,7 @@ impl Action {
                 Some(Release::new(node, overwrites).effect(node, provided))
             }
             Self::Deploy => Some(deploy::effect(node, provided, keeps_data)),
-            Self::Remove => Some(removal_effect(node, selector_names(select, node))),
+            Self::Remove => Some(removal_effect(node, selector_names(select, node), provided)),
             _ => None,
         };
         let mut groups = BTreeMap::<_, Vec<_>>::new();

@@ -5,8 +5,8 @@ use crate::kind::{Failure, Kind, Next, Step, View};
 use crate::retry::Retries;
 use crate::runner::Runner;
 use baton_model::disks::Fate;
+use baton_model::hardware::Provided;
 use baton_model::ids::NodeId;
-use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
 use serde_json::json;
@@ -18,6 +18,7 @@ pub(crate) enum Retire<'a> {
     /// The node is deleted. Unless the selector names it, an owed erasure keeps it.
     Remove {
         is_named: bool,
+        provided: Provided,
     },
 }
 
@@ -32,8 +33,8 @@ fn dropped_protections(node: &NodeRecord) -> Option<String> {
 }
 
 /// Describes what a removal leaves on the disks, and which protections it drops, for a preview.
-pub(crate) fn removal_effect(node: &NodeRecord, is_named: bool) -> String {
-    let is_owed = node.is_protected_by(ProtectionKind::Erasure);
+pub(crate) fn removal_effect(node: &NodeRecord, is_named: bool, provided: Provided) -> String {
+    let is_owed = provided.owes_erasure(node);
     let disks = match node.last_erasure() {
         _ if is_owed => "its erasure is still owed",
         None => "it was not erased since its last instance, as far as baton knows",
@@ -56,7 +57,11 @@ pub(super) async fn remove(runner: &Runner, node: NodeId, is_named: bool) -> Res
         .record(node)
         .ok()
         .and_then(|node| dropped_protections(&node));
-    match runner.run(node, &Retire::Remove { is_named }).await {
+    let provided = runner.backend.provided();
+    match runner
+        .run(node, &Retire::Remove { is_named, provided })
+        .await
+    {
         // Without its node, a kind cannot say that it is done.
         Err(_) if runner.record(node).is_err() => {
             dropped.inspect(|text| runner.report(text));
@@ -92,7 +97,10 @@ impl Kind for Retire<'_> {
             Self::Remove { .. } if view.activity().is_some() => {
                 return Err(Failure::skipped(format!("it is {state}")));
             }
-            Self::Remove { is_named: false } if node.is_protected_by(ProtectionKind::Erasure) => {
+            Self::Remove {
+                is_named: false,
+                provided,
+            } if provided.owes_erasure(node) => {
                 return Err(Failure::skipped(
                     "its erasure is still owed; `baton release` repeats it, and the exact name removes the node without it",
                 ));

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The key of an inventory's entry that has its [`BlockDevice`].
 const KEY: &str = "baton_lsblk";
 
-/// The partitions of boot loaders and config drives are smaller.
-const DATA_PARTITION_BYTES_MIN: u64 = 1 << 30;
+/// The partitions of boot loaders and config drives take less of a disk.
+const ROOM_BYTES_MIN: u64 = 2 << 30;
 
 /// What `lsblk` shows of a disk or an array.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -19,8 +19,9 @@ pub(super) struct BlockDevice {
     below: BTreeSet<String>,
     /// Whether it, or one of its partitions, has the superblock of a software RAID.
     pub(super) is_raid_member: bool,
-    /// Whether it has a partition for data that has no such superblock.
-    pub(super) has_plain_partition: bool,
+    bytes: u64,
+    /// The size of the parts that have such a superblock.
+    member_bytes: u64,
     pub(super) is_read_only: bool,
 }
 
@@ -28,6 +29,11 @@ impl BlockDevice {
     /// Returns `None` if the agent has not shown this entry of its inventory.
     pub(super) fn of(entry: &Value) -> Option<Self> {
         Self::deserialize(entry.get(KEY)?).ok()
+    }
+
+    /// Whether it has other partitions, or free space, that can hold data.
+    pub(super) const fn has_room_beside_members(&self) -> bool {
+        self.bytes.saturating_sub(self.member_bytes) >= ROOM_BYTES_MIN
     }
 }
 
@@ -47,15 +53,17 @@ pub fn add_lsblk(inventory: &mut Value, lsblk: &str) {
     for line in lsblk.lines() {
         let (name, parent) = (column(line, "KNAME"), column(line, "PKNAME"));
         let is_member = column(line, "FSTYPE") == "linux_raid_member";
+        let bytes = column(line, "SIZE").parse::<u64>().unwrap_or_default();
         let device = devices.entry(name).or_default();
-        device.is_raid_member |= is_member;
-        device.is_read_only = column(line, "RO") == "1";
-        parents.entry(name).or_default().insert(parent);
-        if column(line, "TYPE") == "part" {
-            let bytes = column(line, "SIZE").parse::<u64>().unwrap_or_default();
-            let disk = devices.entry(parent).or_default();
-            disk.is_raid_member |= is_member;
-            disk.has_plain_partition |= !is_member && bytes >= DATA_PARTITION_BYTES_MIN;
+        (device.bytes, device.is_read_only) = (bytes, column(line, "RO") == "1");
+        let is_new = parents.entry(name).or_default().insert(parent);
+        if is_member && is_new {
+            let is_partition = column(line, "TYPE") == "part";
+            let disk = devices
+                .entry(if is_partition { parent } else { name })
+                .or_default();
+            disk.is_raid_member = true;
+            disk.member_bytes = disk.member_bytes.saturating_add(bytes);
         }
     }
     let entries = inventory.get_mut("disks").and_then(Value::as_array_mut);
@@ -92,10 +100,11 @@ mod tests {
 
     /// `md0` is on partitions, and `md1` on a whole disk and a multipath device. `sdd` has a member
     /// of an array that does not run.
-    const LSBLK: &str = r#"KNAME="sda" MODEL="a \x22 RO=\x221" PKNAME="" RO="0"
+    const LSBLK: &str = r#"KNAME="sda" MODEL="a \x22 RO=\x221" PKNAME="" RO="0" SIZE="18000000000"
 KNAME="sda1" PKNAME="sda" TYPE="part" FSTYPE="linux_raid_member" SIZE="9000000000"
 KNAME="sda2" PKNAME="sda" TYPE="part" FSTYPE="" SIZE="9000000000"
 KNAME="md0" PKNAME="sda1"
+KNAME="sdb" SIZE="9500000000"
 KNAME="sdb1" PKNAME="sdb" TYPE="part" FSTYPE="vfat" SIZE="500000000"
 KNAME="sdb2" PKNAME="sdb" TYPE="part" FSTYPE="linux_raid_member" SIZE="9000000000"
 KNAME="md0" PKNAME="sdb2"
@@ -126,7 +135,7 @@ KNAME="sde" RO="1""#;
             names(disks(&inventory).filter(|disk| BlockDevice::of(disk).is_some_and(has)))
         };
         assert_eq!(with(|one| one.is_raid_member), "sda sdb sdc dm-0 sdd");
-        assert_eq!(with(|one| one.has_plain_partition), "sda");
+        assert_eq!(with(|one| one.has_room_beside_members()), "sda");
         assert_eq!(with(|one| one.is_read_only), "sde");
     }
 

@@ -197,7 +197,7 @@ pub enum Unerased {
     Missing(usize),
     /// It cannot be written.
     ReadOnly,
-    /// It has a partition beside a member of an array that stays.
+    /// It has room for data beside a member of an array that stays.
     BesideArray,
 }
 
@@ -362,7 +362,7 @@ impl fmt::Display for ErasureRecord {
             let cause = match cause {
                 Unerased::Missing(_) => "is missing",
                 Unerased::ReadOnly => "is read-only",
-                Unerased::BesideArray => "has a partition beside a software RAID that stays",
+                Unerased::BesideArray => "has other space beside a software RAID that stays",
             };
             write!(f, " Not erased: {disk}, which {cause}.")?;
         }

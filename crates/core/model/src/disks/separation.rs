@@ -5,23 +5,12 @@ use super::holder::uses_disks;
 use super::lsblk::BlockDevice;
 use super::node::{is_skipped, skip_hints};
 use super::record::{Disk, Holder, Unerased, UnerasedDisk};
-use super::steps::CleaningSteps;
+use super::steps::{CleaningSteps, Separation};
 use crate::hardware::{DeployInterface, Provided};
+use crate::node::protection::ProtectionKind;
 use crate::node::provision::ProvisionState::Available;
 use crate::node::record::NodeRecord;
 use serde_json::Value;
-
-/// Whether a site erases the disks between projects.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Separation {
-    /// It has chosen not to.
-    Off,
-    /// It does.
-    #[default]
-    On,
-    /// Nova can give a free machine to any project, so the operator's data is erased too.
-    WithNova,
-}
 
 /// Where the disks go next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,10 +81,10 @@ impl Occasion {
 
 /// Whether a disk has data that the agent can erase only after it has taken an array apart.
 pub(super) fn is_beside_array(entry: &Value) -> bool {
-    BlockDevice::of(entry).is_some_and(|one| one.is_raid_member && one.has_plain_partition)
+    BlockDevice::of(entry).is_some_and(|one| one.is_raid_member && one.has_room_beside_members())
 }
 
-/// Whether an agent's inventory has a partition for data beside a member of an array.
+/// Whether an agent's inventory has room for data beside a member of an array.
 #[must_use]
 pub fn has_data_beside_array(inventory: &Value) -> bool {
     disks(inventory).any(is_beside_array)
@@ -109,6 +98,14 @@ impl Provided {
             && self.cleans(node)
             && self.cleaning != CleaningSteps::RUNBOOK
             && node.interfaces.deploy != DeployInterface::Fake
+    }
+
+    /// Whether the node's disks still have to be erased: on request, or after a project's instance.
+    #[must_use]
+    pub fn owes_erasure(self, node: &NodeRecord) -> bool {
+        let mut former = node.holders().former.iter();
+        node.is_protected_by(ProtectionKind::Erasure)
+            || self.separates(node) && former.any(|holder| *holder != Holder::Operator)
     }
 
     /// Returns whose data is erased now, because the `available` node has gone to another project.

@@ -28,6 +28,18 @@ const HARMLESS: [&str; 6] = [
     "deploy.burnin_network",
 ];
 
+/// Whether a site erases the disks between projects.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Separation {
+    /// It has chosen not to.
+    Off,
+    /// It does.
+    #[default]
+    On,
+    /// Nova can give a free machine to any project, so the operator's data is erased too.
+    WithNova,
+}
+
 /// What the steps of a cleaning do to the disks that they may touch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct CleaningSteps {

@@ -80,6 +80,7 @@ fn data_is_in_the_way_after_a_project_and_before_another_holder() {
         let is_due = |occasion: Occasion| occasion.foreign_data(&node, separation).is_some();
         let found = [Release, Redeployment, Deployment].map(is_due);
         assert_eq!(found, expected, "{former} {next}");
+        assert_eq!(Provided::default().owes_erasure(&node), !former.is_empty());
         erase(&mut node, &inventory("AB"));
         assert!(node.holders().is_empty());
     }

@@ -147,7 +147,7 @@ pub(super) async fn preview(
     // Other previews work without the Bare Metal API.
     let provided = match action {
         Action::Release => caller?.provided(),
-        Action::Deploy => caller.map(|one| one.provided()).unwrap_or_default(),
+        Action::Deploy | Action::Remove => caller.map(|one| one.provided()).unwrap_or_default(),
         _ => Provided::default(),
     };
     blocking(|| describe(&admin, provided, &records, action, &query))
@@ -215,7 +215,7 @@ fn describe(
             provided,
             query.keep_data,
         ),
-        refusals: action.refusals(records, &query.select, &plan.nodes),
+        refusals: action.refusals(records, &query.select, &plan.nodes, provided),
         warning: plan.warning,
         as_of: Some(plan.confirmed.as_of),
     }))
