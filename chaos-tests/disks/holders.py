@@ -87,13 +87,17 @@ class Holders:
                 return True
             return reader not in (OPERATOR, holder)
 
+        def is_beside_array(disk: Disk) -> bool:
+            places = [place.array for data, place in disk.traces if data in self.of and is_private(data)]
+            return bool(disk.arrays()) and all(not array or array in self.judge.skipped_arrays() for array in places)
+
         left = {disk for disk, traces in self.traces().items() if any(map(is_private, traces))}
         if not left:
             return
         arrays_stay = self.judge.kept() - self.judge.skipped or self.judge.skipped_arrays()
         if self.judge.cleaning == "none":
             self.judge.excuse("a site without automated cleaning passes data on")
-        elif arrays_stay and all(disk.arrays() for disk in left):
+        elif arrays_stay and all(map(is_beside_array, left)):
             self.judge.excuse("data passes on beside an array that stays for a kept disk")
             self.forget(left)
         else:

@@ -163,6 +163,7 @@ impl Config {
             skips_cleaning: !conductor.automated_clean,
             separation: self.separation(),
             cleaning: match self.cleaning_runbooks() {
+                Some(all) if !all.required && all.default.is_none() => CleaningSteps::HYBRID,
                 Some(_) => CleaningSteps::RUNBOOK,
                 None => CleaningSteps::of(
                     &self.clean_priorities(),

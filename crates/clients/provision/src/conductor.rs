@@ -18,6 +18,7 @@ mod live;
 mod lock;
 mod networks;
 mod ramdisks;
+mod read_only;
 mod records;
 mod steps;
 mod volumes;

@@ -137,12 +137,16 @@ fn side_effects(
     let mut changed = node.clone();
     (changed.owner, changed.lessee) = (owner.map(Into::into), lessee.map(Into::into));
     let is_reassigned = (&changed.owner, &changed.lessee) != (&node.owner, &node.lessee);
+    let (provided, condition) = match provided.without_runbook() {
+        Some(usual) => (usual, "unless it has a runbook for cleaning, "),
+        None => (provided, ""),
+    };
     let holder = provided
         .erases_after_edit(&changed)
         .filter(|_| is_reassigned);
     let erasure = holder.map(|holder| {
         format!(
-            "its disks are overwritten, which can take hours, because they have data of {holder}"
+            "{condition}its disks are overwritten, which can take hours, because they have data of {holder}"
         )
     });
     removed.chain(lost).chain(erasure).collect()

@@ -199,14 +199,16 @@ impl Command {
     /// Whether the command is idempotent, so that it may be retried when the response was lost.
     pub(super) const fn is_repeatable(&self) -> bool {
         match self {
-            Self::ExecuteStep { .. } | Self::InstallBootloader { .. } => false,
+            // Logs that have taken too long would take as long again, and no work needs them.
+            Self::ExecuteStep { .. } | Self::InstallBootloader { .. } | Self::CollectSystemLogs => {
+                false
+            }
             Self::GetSteps { .. }
             | Self::GetPartitionUuids
             | Self::Sync
             | Self::Lockdown
             | Self::FinalizeRescue { .. }
-            | Self::GetHardwareInfo
-            | Self::CollectSystemLogs => true,
+            | Self::GetHardwareInfo => true,
         }
     }
 }

@@ -65,7 +65,7 @@ impl Inner {
 
     /// Returns the inventory of this boot. Reading one takes seconds, so the agent's last one
     /// counts unless a RAID step can have changed the disks since.
-    async fn inventory_of_boot(
+    pub(super) async fn inventory_of_boot(
         &self,
         node: &NodeRecord,
         flow: Flow,

@@ -11,7 +11,6 @@ use baton_model::json::Json;
 use baton_model::mask::{self, Audience};
 use baton_model::node::record::NodeRecord;
 use serde_json::{Map, Value, json};
-use std::borrow::Cow;
 
 /// Fields that baton stores without interpreting them.
 const KEPT: [&str; 8] = [
@@ -29,7 +28,7 @@ const KEPT: [&str; 8] = [
 pub(super) fn of(node: &NodeRecord, deploy: &DeploySection) -> Json {
     let masked = |json: &Json| mask::masked(json, Audience::Automation);
     let mut internal = masked(&node.driver_internal_info);
-    for (key, value) in erasing(&erase_options(node, deploy)) {
+    for (key, value) in erasing(node, deploy) {
         internal[key] = value;
     }
     let fields = json!({
@@ -96,28 +95,20 @@ pub(super) fn of(node: &NodeRecord, deploy: &DeploySection) -> Json {
     Json::from_map(&all)
 }
 
-/// Returns the options of the node's erasure. One that baton has added to a site's cleaning must
-/// not fail for a disk with which that cleaning succeeds.
-pub(super) fn erase_options<'a>(
-    node: &NodeRecord,
-    deploy: &'a DeploySection,
-) -> Cow<'a, DeploySection> {
-    let mut options = Cow::Borrowed(deploy);
-    if node.holders().handover.is_some_and(|one| one.is_added) {
-        let lenient = options.to_mut();
-        lenient.continue_if_disk_secure_erase_fails = true;
-        lenient.erase_skip_read_only = true;
-    }
-    options
+/// Whether the agent overwrites a disk whose secure erase fails. An erasure that baton has added to
+/// a site's cleaning must not fail for a frozen disk.
+pub(super) fn overwrites_frozen(node: &NodeRecord, deploy: &DeploySection) -> bool {
+    deploy.continue_if_disk_secure_erase_fails
+        || node.holders().handover.is_some_and(|one| one.is_added)
 }
 
 /// Returns the disk erase options, which the agent reads from `driver_internal_info`
 /// (`hardware.py`).
-fn erasing(deploy: &DeploySection) -> Map<String, Value> {
+fn erasing(node: &NodeRecord, deploy: &DeploySection) -> Map<String, Value> {
     let options = json!({
         "agent_enable_ata_secure_erase": deploy.enable_ata_secure_erase,
         "agent_enable_nvme_secure_erase": deploy.enable_nvme_secure_erase,
-        "agent_continue_if_secure_erase_failed": deploy.continue_if_disk_secure_erase_fails,
+        "agent_continue_if_secure_erase_failed": overwrites_frozen(node, deploy),
         "agent_erase_devices_iterations": deploy.shred_random_overwrite_iterations,
         "agent_erase_devices_zeroize": deploy.shred_final_overwrite_with_zeros,
         "agent_erase_skip_read_only": deploy.erase_skip_read_only,

@@ -2,9 +2,11 @@
 
 use super::Inner;
 use super::agent_disks::last_command;
-use super::document::erase_options;
+use super::document::overwrites_frozen;
+use super::read_only;
 use crate::agent::{Agent, Command, CommandFailure, CommandReport, NodeDocument};
 use baton_model::disks::{self, AgentErasure, ERASE_STEP};
+use baton_model::hardware::root_device::choice::hints_in;
 use baton_model::json::Json;
 use baton_model::machine::{CallResponse, ProvisionError};
 use baton_model::nic::stored_inventory;
@@ -16,9 +18,25 @@ use serde_json::{Value, json};
 /// How much of an agent's error goes into the history: enough for the names of a dozen arrays.
 const ERROR_CHARS_MAX: usize = 400;
 
-/// Gives the agent the volumes of a step that creates a software RAID again.
-pub(super) fn add_raid_target(document: &mut NodeDocument, step: &Json) {
-    if let Some(target) = step.to_map().remove(RAID_TARGET) {
+/// Gives the agent the volumes of a step that creates a software RAID again. For the rest of its
+/// boot, the agent would prefer a root volume to any hint, so only a requested erasure of a node
+/// without hints marks one.
+pub(super) fn add_raid_target(document: &mut NodeDocument, node: &NodeRecord, step: &Json) {
+    let mut step = step.to_map();
+    if let Some(mut target) = step.remove(RAID_TARGET) {
+        let hints = hints_in(&node.instance_info.summary_map(), &node.properties.to_map());
+        if step.contains_key(IN_BAND) && (hints.is_some() || !node.owes_strict_erasure()) {
+            let volumes = target
+                .get_mut("logical_disks")
+                .and_then(Value::as_array_mut);
+            for volume in volumes
+                .into_iter()
+                .flatten()
+                .filter_map(Value::as_object_mut)
+            {
+                volume.remove("is_root_volume");
+            }
+        }
         let mut fields = document.node.to_map();
         fields.insert("target_raid_config".to_owned(), target);
         document.node = Json::from_map(&fields);
@@ -91,24 +109,30 @@ impl Inner {
             }
             report => report.ok().and_then(|report| report.inventory()),
         };
-        let inventory = match found {
-            Some(found) => self.disks_of(node, &found, agent, commands).await,
-            None => Json::EMPTY,
+        let mut inventory = match found {
+            Some(found) => self
+                .disks_of(node, &found, agent, commands)
+                .await
+                .to_map()
+                .into(),
+            None => Value::Null,
         };
         let inspected = stored_inventory(&self.records.state.copy(), node.id).unwrap_or_default();
         let names = result["clean_result"].as_object();
-        let deploy = erase_options(node, &self.records.options.deploy);
+        let deploy = &self.records.options.deploy;
+        let passes_read_only =
+            read_only::may_pass(node) && read_only::mark(&mut inventory, commands);
         let options = json!({
             "enable_ata_secure_erase": deploy.enable_ata_secure_erase,
             "enable_nvme_secure_erase": deploy.enable_nvme_secure_erase,
-            "continue_if_disk_secure_erase_fails": deploy.continue_if_disk_secure_erase_fails,
+            "continue_if_disk_secure_erase_fails": overwrites_frozen(node, deploy),
             "shred_random_overwrite_iterations": deploy.shred_random_overwrite_iterations,
             "shred_final_overwrite_with_zeros": deploy.shred_final_overwrite_with_zeros,
-            "erase_skip_read_only": deploy.erase_skip_read_only,
+            "erase_skip_read_only": deploy.erase_skip_read_only || passes_read_only,
         });
         Ok(Box::new(AgentErasure {
             handled: names.map(|names| names.keys().map(|name| name.as_str().into()).collect()),
-            inventory,
+            inventory: inventory.as_object().map_or(Json::EMPTY, Json::from_map),
             inspected: disks::counted(node, &inspected),
             options: options.as_object().map_or(Json::EMPTY, Json::from_map),
         }))

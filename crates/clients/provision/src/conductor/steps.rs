@@ -2,6 +2,7 @@
 //! that it has received, which shows the steps that it has started. baton reads that list first, so
 //! no step runs twice, even if another conductor takes over the node.
 
+use super::read_only;
 use super::{Inner, agent, erasure};
 use crate::agent::{
     Agent, Command, CommandFailure, CommandReport, CommandState, InstallContainer, NodeDocument,
@@ -282,7 +283,13 @@ impl Inner {
         let kind = flow_in_agent(node, flow, &step.to_map().into());
         let is_running =
             || CallResponse::Running(format!("the deploy agent to finish {name}").into());
-        let report = match StepDecision::of(&commands, number, &name) {
+        let decision = match StepDecision::of(&commands, number, &name) {
+            StepDecision::Report(report) if read_only::is_retried(node, &commands, report) => {
+                StepDecision::Begin
+            }
+            decision => decision,
+        };
+        let report = match decision {
             StepDecision::AgentRestarted => {
                 return Err(ProvisionError::permanent(
                     "the machine was restarted while the deploy agent worked in it, so it is not known what was done",
@@ -328,7 +335,11 @@ impl Inner {
                         (step, StepSecrets::default())
                     }
                     _ => {
-                        erasure::add_raid_target(&mut document, &step);
+                        erasure::add_raid_target(&mut document, node, &step);
+                        if name == ERASE_STEP && read_only::may_pass(node) {
+                            self.pass_read_only(node, flow, &agent, &commands, &mut document)
+                                .await;
+                        }
                         (step, StepSecrets::default())
                     }
                 };

@@ -148,8 +148,8 @@ impl NodeCore {
         }
     }
 
-    /// Ends a soft power request that only waits, if a hard power-off is queued: a system that
-    /// hangs ignores the power button. Returns whether it did.
+    /// Ends the wait of a soft power request or for a shutdown, if a hard power-off is queued: a
+    /// system that hangs ignores the power button. Returns whether it did.
     pub(super) fn replace_soft_request(
         &mut self,
         context: Context<'_>,
@@ -164,13 +164,19 @@ impl NodeCore {
                 } | NodeRequest::PacedPower((PowerRequest::Off, _))
             )
         };
-        if self
+        let (event, only_waits): (_, fn(&Work) -> bool) = match self
             .running_power_request()
             .is_some_and(PowerRequest::is_soft)
-            && self.queue.iter().any(is_hard_off)
-            && let Some(work) = self.phase.take_work_if(Work::awaits_power)
         {
-            let event = WorkEvent::Interrupted("a hard power-off has replaced it");
+            true => (
+                WorkEvent::Interrupted("a hard power-off has replaced it"),
+                Work::awaits_power,
+            ),
+            false => (WorkEvent::PowerOffQueued, Work::is_shutting_down),
+        };
+        if self.queue.iter().any(is_hard_off)
+            && let Some(work) = self.phase.take_work_if(only_waits)
+        {
             self.drive_work(context, work, event, out);
             return true;
         }

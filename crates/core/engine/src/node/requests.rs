@@ -205,7 +205,7 @@ impl NodeCore {
             allows_unmanaged: context.settings.inspection.allows_unmanaged,
             parent: context.parent,
             wait_step_max: Some(context.settings.limits.wait_step_seconds),
-            provided: context.settings.provided,
+            provided: work::steps::handover::provided(context.settings, &self.record),
         };
         check_request(&self.record, request, rules)?;
         self.check_no_update(request)

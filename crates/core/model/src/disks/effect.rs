@@ -21,6 +21,8 @@ pub struct Effect {
     writes_image: bool,
     /// Whose data is in the way of the next holder.
     foreign: Option<Holder>,
+    /// Whether that data is erased if the node has no runbook.
+    depends_on_runbook: bool,
 }
 
 impl Effect {
@@ -30,12 +32,16 @@ impl Effect {
             skip_hints: skip_hints(node),
             writes_image: false,
             foreign: None,
+            depends_on_runbook: false,
         }
     }
 
     /// Adds the erasure that separates two holders.
     fn on_occasion(mut self, node: &NodeRecord, provided: Provided, occasion: Occasion) -> Self {
         self.foreign = occasion.foreign_data(node, provided.separation);
+        self.depends_on_runbook = provided
+            .without_runbook()
+            .is_some_and(|one| one.separates(node));
         let overwrites = self.steps.is_some_and(CleaningSteps::overwrites);
         if self.foreign.is_some() && provided.separates(node) && !overwrites {
             self.steps = Some(CleaningSteps::all(Fate::Erased, !node.skips_disks()));
@@ -157,6 +163,10 @@ impl fmt::Display for Effect {
         match self.steps.is_some_and(CleaningSteps::overwrites) {
             true if self.skip_hints.is_empty() => write!(f, "; that ends the data of {holder}"),
             true => write!(f, "; the data of {holder} stays on the skipped disks"),
+            false if self.depends_on_runbook => write!(
+                f,
+                "; but unless the node has a runbook for cleaning, all disks are overwritten, because they have data of {holder}"
+            ),
             false => write!(f, "; the data of {holder} may stay readable"),
         }
     }

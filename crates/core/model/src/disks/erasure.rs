@@ -1,7 +1,7 @@
 //! Makes the record of an erasure, which claims no more than the agent has shown.
 
 use super::count::{Missing, counted, entries, missing, own};
-use super::lsblk::BlockDevice;
+use super::lsblk::{BlockDevice, has_lsblk};
 use super::node::{is_skipped, skip_hints};
 use super::record::{AgentErasure, DISKS_MAX, Disk, ErasureRecord, Fate, Unerased, is_array, text};
 use super::remote::is_kept;
@@ -88,7 +88,7 @@ impl ErasureRecord {
         });
         let skips_read_only = found.options.to_map().get("erase_skip_read_only")
             == Some(&Value::Bool(true))
-            && entries(&inventory).any(|entry| BlockDevice::of(entry).is_none());
+            && !has_lsblk(&inventory);
         let warnings = [
             missed.as_ref().map(|one| one.text.as_str()),
             too_many.as_deref(),

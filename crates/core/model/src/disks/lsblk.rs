@@ -82,6 +82,12 @@ pub fn add_lsblk(inventory: &mut Value, lsblk: &str) {
     }
 }
 
+/// Whether an inventory has disks, and `lsblk` has shown them all.
+#[must_use]
+pub fn has_lsblk(inventory: &Value) -> bool {
+    disks(inventory).next().is_some() && disks(inventory).all(|disk| disk.get(KEY).is_some())
+}
+
 /// Returns the disks of an array; `None` if the agent has not shown them.
 pub(super) fn members<'a>(inventory: &'a Value, array: &Value) -> Option<Vec<&'a Value>> {
     let below = BlockDevice::of(array)?.below;

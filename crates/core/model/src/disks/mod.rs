@@ -22,7 +22,7 @@ mod tests;
 
 pub use count::{Attachment, Missing, arrays, counted, missing, volume_wwns};
 pub use effect::Effect;
-pub use lsblk::add_lsblk;
+pub use lsblk::{add_lsblk, has_lsblk};
 pub use plan::{
     CONFIG_DRIVE_BYTES, DiskPlan, NEXT_IMAGE, ROOT_VOLUME, SAME_DISK, Stop, Target, Work,
 };

@@ -14,7 +14,7 @@ use crate::hardware::DeployInterface;
 use crate::hardware::root_device::choice::{Choice, Hints, choose, matches};
 use crate::machine::{DISK_BYTES_MIN, Flow};
 use crate::node::record::NodeRecord;
-use crate::node::steps::{Progress, name};
+use crate::node::steps::{IN_BAND, Progress, name};
 use serde_json::{Value, json};
 use std::fmt;
 
@@ -80,7 +80,9 @@ impl Work {
         let running = progress.index().unwrap_or_default();
         let (done, to_do) = preparing.split_at(running.min(preparing.len()));
         let has_argument = |key: &str| steps.iter().any(|step| step["args"][key] == true);
-        let has_raid = |steps: &[&Value]| steps.iter().any(|step| step["interface"] == "raid");
+        // The steps around an erasure bring the same arrays back.
+        let is_raid = |step: &&Value| step["interface"] == "raid" && step[IN_BAND] != true;
+        let has_raid = |steps: &[&Value]| steps.iter().any(is_raid);
         let target = match () {
             () if has_argument(SAME_DISK) => Target::SystemDisk,
             () if has_raid(to_do) => Target::Nothing,

@@ -57,18 +57,18 @@ impl Occasion {
         inventory: &Value,
     ) -> Option<Holder> {
         let hints = skip_hints(node);
-        let count = |disk: &Disk, if_unknown: bool| {
+        let count = |disk: &Disk| {
             let is_writable = |entry: &&Value| {
                 is_skipped(&hints, entry) == Some(false)
-                    && BlockDevice::of(entry).map_or(if_unknown, |one| !one.is_read_only)
+                    && BlockDevice::of(entry).is_none_or(|one| !one.is_read_only)
             };
             disk.count_in(&Vec::from_iter(
                 own(inventory).filter(is_writable).map(Disk::of),
             ))
         };
         let has_returned = |one: &&UnerasedDisk| match one.cause {
-            Unerased::Missing(alike) => count(&one.disk, true) > alike,
-            Unerased::ReadOnly => count(&one.disk, false) > 0,
+            Unerased::Missing(alike) => count(&one.disk) > alike,
+            Unerased::ReadOnly => count(&one.disk) > 0,
             Unerased::BesideArray => false,
         };
         let returned = node.holders().unerased.iter().filter(has_returned);
@@ -96,8 +96,17 @@ impl Provided {
     pub fn separates(self, node: &NodeRecord) -> bool {
         self.separation != Separation::Off
             && self.cleans(node)
-            && self.cleaning != CleaningSteps::RUNBOOK
+            && ![CleaningSteps::RUNBOOK, CleaningSteps::HYBRID].contains(&self.cleaning)
             && node.interfaces.deploy != DeployInterface::Fake
+    }
+
+    /// Returns what a node without a runbook gets, if only the engine knows which nodes have one.
+    #[must_use]
+    pub fn without_runbook(self) -> Option<Self> {
+        (self.cleaning == CleaningSteps::HYBRID).then(|| Self {
+            cleaning: CleaningSteps::default(),
+            ..self
+        })
     }
 
     /// Whether the node's disks still have to be erased: on request, or after a project's instance.
@@ -105,7 +114,8 @@ impl Provided {
     pub fn owes_erasure(self, node: &NodeRecord) -> bool {
         let mut former = node.holders().former.iter();
         node.is_protected_by(ProtectionKind::Erasure)
-            || self.separates(node) && former.any(|holder| *holder != Holder::Operator)
+            || self.without_runbook().unwrap_or(self).separates(node)
+                && former.any(|holder| *holder != Holder::Operator)
     }
 
     /// Returns whose data is erased now, because the `available` node has gone to another project.

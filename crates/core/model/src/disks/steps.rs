@@ -60,6 +60,11 @@ impl Default for CleaningSteps {
 impl CleaningSteps {
     /// Those of a runbook.
     pub const RUNBOOK: Self = Self::all(Fate::Unknown, false);
+    /// Those of a site at which only some nodes have a runbook.
+    pub const HYBRID: Self = Self {
+        has_unknown_step: true,
+        ..Self::RUNBOOK
+    };
 
     pub(super) const fn all(fate: Fate, deletes_raid: bool) -> Self {
         Self {

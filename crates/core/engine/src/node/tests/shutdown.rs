@@ -169,3 +169,15 @@ fn an_emergency_stop_overtakes_a_shutdown() {
     world.advance(600 * SECOND);
     assert!(!world.commands.contains(&ON));
 }
+
+#[test]
+fn a_power_off_ends_the_wait_for_a_shutdown() {
+    let mut world = hanging();
+    world.obeys = true;
+    world.power(9, PowerRequest::Off);
+    world.advance(SECOND);
+    assert_eq!(world.power_commands().get(1), Some(&OFF));
+    world.advance(30 * SECOND);
+    assert!(world.responses.contains(&(9, Ok(NodeResponse::Accepted))));
+    assert_eq!(world.bmc, Ok(PowerReading::Off));
+}

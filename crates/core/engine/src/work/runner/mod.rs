@@ -106,6 +106,8 @@ pub(crate) enum WorkEvent {
     /// The deploy agent or the network service has called baton, which usually means that it has
     /// finished something. The work should poll now.
     PollNow,
+    /// A hard power-off waits for the lock, so the wait for a shutdown ends now.
+    PowerOffQueued,
     /// The wait for the first heartbeat ends now, before its timeout.
     BootOverdue,
     /// The preparation or the download of the image has advanced.
@@ -340,6 +342,7 @@ impl Work {
                 self.apply_next(Next::Save(changes), ctx)
             }
             WorkEvent::Interrupted(reason) => self.fail(reason, false, ctx),
+            WorkEvent::PowerOffQueued => self.cut_shutdown(ctx),
             WorkEvent::ImageProgress => {
                 if let WorkState::Calling {
                     call: Call::Provision(_),

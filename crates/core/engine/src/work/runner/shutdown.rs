@@ -53,6 +53,19 @@ impl Work {
         self.advance(ctx)
     }
 
+    /// Whether the work waits for the system to shut down.
+    pub(crate) const fn is_shutting_down(&self) -> bool {
+        self.awaits_shutdown && self.awaits_power()
+    }
+
+    pub(super) fn cut_shutdown(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+        self.warn(
+            "The power was cut during the shutdown, because a user has requested a power-off."
+                .to_owned(),
+        );
+        self.advance(ctx)
+    }
+
     pub(super) fn on_shutdown_timeout(
         &mut self,
         limit: Duration,

@@ -116,7 +116,6 @@ pub(in crate::work) fn priorities(view: NodeView<'_>) -> BTreeMap<Box<str>, u32>
 pub(in crate::work) fn add_to_deployment(steps: &mut Vec<Value>) {
     let is_later = |step: &Value| step["priority"].as_u64() < Some(BOOT_PRIORITY);
     let first = steps.iter().position(is_later).unwrap_or(steps.len());
-    let erase =
-        json!({"interface": "deploy", "step": "erase_devices", "priority": BOOT_PRIORITY - 1});
+    let erase = json!({"interface": "deploy", "step": "erase_devices", "priority": BOOT_PRIORITY - 1, "abortable": true});
     steps.insert(first, erase);
 }

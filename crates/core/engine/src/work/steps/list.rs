@@ -136,9 +136,9 @@ pub(crate) fn with_offers(
     }
     // For the agent's steps, take `abortable` from the agent's list, even if the step comes from a
     // user's request (Ironic `_validate_user_step`).
-    let own = all
-        .iter_mut()
-        .filter(|step| is_agent_defined(node, flow, step));
+    let own = all.iter_mut().filter(|step| {
+        is_agent_defined(node, flow, step) && flow_in_agent(node, flow, step) == flow
+    });
     for step in own {
         let mut offers = offers.iter().map(|offer| Value::Object(offer.to_map()));
         let offer = offers.find(|offer| is_same(offer, step));

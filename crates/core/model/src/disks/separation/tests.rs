@@ -187,3 +187,46 @@ fn a_disk_that_is_gone_at_a_rebuild_keeps_its_holder() {
     let holder = Release.returned_data(&node, Separation::On, &inventory("AB"));
     assert_eq!(holder.unwrap().to_string(), "project red");
 }
+
+#[test]
+fn a_preview_says_whose_data_ends_or_stays() {
+    let tables = CleaningSteps::of(&[(crate::disks::ERASE_STEP.into(), 0)].into(), true);
+    for (cleaning, separation, expected) in [
+        (tables, Separation::On, "that ends the data of project red"),
+        (tables, Separation::Off, "project red may stay readable"),
+        (
+            CleaningSteps::RUNBOOK,
+            Separation::On,
+            "project red may stay readable",
+        ),
+        (
+            CleaningSteps::HYBRID,
+            Separation::On,
+            "unless the node has a runbook",
+        ),
+    ] {
+        let provided = Provided {
+            cleaning,
+            separation,
+            ..Provided::default()
+        };
+        let text = crate::disks::Effect::of_cleaning(&active("red"), provided).to_string();
+        assert!(text.contains(expected), "{text}");
+    }
+}
+
+#[test]
+fn a_disk_with_room_beside_an_array_that_stays_is_reported() {
+    for (member_bytes, is_reported) in [(4_000_000_000_u64, true), (8_500_000_000, false)] {
+        let (mut node, mut found) = (released("red"), inventory("AB"));
+        let member = format!(
+            r#"KNAME="B1" PKNAME="B" TYPE="part" FSTYPE="linux_raid_member" SIZE="{member_bytes}""#
+        );
+        add_lsblk(
+            &mut found,
+            &format!("KNAME=\"B\" SIZE=\"9000000000\"\n{member}"),
+        );
+        erase(&mut node, &found);
+        assert_eq!(node.holders().has_passed_disk(), is_reported);
+    }
+}
