@@ -264,8 +264,13 @@ class Judge:
         local = {disk for disk in self.storage.disks if disk.is_local} - self.skipped
         if not (local < self.seen and self.missing & self.seen):
             return
-        if local & self.new and all("the ramdisk has found" in record["event"] for record in work.records):
+        warns = all("the ramdisk has found" in record["event"] for record in work.records)
+        if warns and local & self.new:
             self.excuse("a new disk can be a volume of the missing ones, so the record has only a warning")
+        elif warns and any("wwn" in disk.hint() for disk in self.skipped - set(self.storage.disks)):
+            self.excuse("an entry of skip_block_devices can name the missing disk, so the record has only a warning")
+        elif self.missing & self.seen <= self.skipped:
+            self.excuse("the missing disk is in skip_block_devices")
         else:
             self.violate("erased: an erasure has succeeded without a disk of the machine", labels(self.missing))
 

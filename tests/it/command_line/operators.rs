@@ -387,8 +387,10 @@ fn with_passwords_a_change_needs_the_token_in_the_data_directory() {
     });
     let own = one.endpoint.admin();
     one.cluster_ok(&["undrain", "c1", "--admin", &own]);
-    // Under another address, the command cannot know that it reaches the token's conductor.
-    let other = own.replace("127.0.0.1", "localhost");
+    let by_name = own.replace("127.0.0.1", "localhost");
+    one.cluster_ok(&["undrain", "c1", "--admin", &by_name]);
+    // A list can lead to another conductor, which must not get the token.
+    let other = format!("{own},127.0.0.2:1");
     one.cluster_ok(&["status", "--admin", &other]);
     let refused = one.cluster_error(&["undrain", "c1", "--admin", &other]);
     assert!(refused.contains("baton login"), "{refused}");

@@ -129,6 +129,9 @@ impl AdminClient {
     fn new(config: &Config, other: Option<&str>) -> Result<Self, ClientError> {
         let admin = &config.admin;
         let listener = reachable(admin.listen);
+        // The name could also lead to another user's listener on the other loopback address.
+        let by_name = format!("localhost:{}", listener.port());
+        let other = other.filter(|other| *other != by_name || !listener.ip().is_loopback());
         let address = other.map_or_else(|| listener.to_string(), str::to_owned);
         let own = admin.cert_file.as_deref();
         let signers: Vec<&Path> = match admin.ca_file.as_deref() {

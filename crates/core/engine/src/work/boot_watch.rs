@@ -119,11 +119,11 @@ impl BootWatch {
         let Recognition::Refused(at) = &mut self.recognition else {
             return false;
         };
-        // With a usual boot time, the first boot ends soon enough, and not within a self-test.
-        let is_early = context.usual_boot.is_none()
-            && node.provision_state.is_waiting()
+        let is_first = node.provision_state.is_waiting()
             && Ramdisk::of(node).is_some_and(|one| one.boots() < BOOTS_MAX);
-        *at = is_early.then(|| at.unwrap_or(context.now + RESTART_AFTER_REFUSAL));
+        // A usual boot time keeps the restart out of the self-test.
+        let delay = context.usual_boot.unwrap_or_default() + RESTART_AFTER_REFUSAL;
+        *at = is_first.then(|| at.unwrap_or(context.now + delay));
         let is_due = at.is_some_and(|at| at <= context.now);
         if is_due {
             self.recognition = Recognition::Overdue;

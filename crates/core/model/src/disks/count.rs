@@ -120,7 +120,15 @@ pub fn missing(node: &NodeRecord, known: &[Disk], inventory: &Value) -> Option<M
     let (hints, mut lost, mut new) = (skip_hints(node), known.to_vec(), Vec::new());
     // An older agent can have shown a remote disk as a local one.
     let attached = entries(inventory).filter(|entry| Attachment::of(entry) != Attachment::Local);
-    for entry in own(inventory).chain(attached) {
+    // A skipped volume of a controller can look like one that is gone.
+    let wwns = Vec::from_iter(own(inventory).map(wwn));
+    let has_all_volumes = node.known_volumes().iter().all(|one| wwns.contains(one));
+    let may_be_known = |entry: &&Value| {
+        has_all_volumes
+            || is_skipped(&hints, entry) != Some(true)
+            || !node.known_volumes().contains(&wwn(entry))
+    };
+    for entry in own(inventory).filter(may_be_known).chain(attached) {
         let disk = Disk::of(entry);
         match lost.iter().position(|one| one.is_same(&disk)) {
             Some(at) => drop(lost.remove(at)),
@@ -150,17 +158,15 @@ pub fn missing(node: &NodeRecord, known: &[Disk], inventory: &Value) -> Option<M
                 .any(|entry| Disk::of(entry).serial == disk.serial)
     };
     // An entry that matches no disk can have been added for one that is gone.
-    let may_name_lost = |hints: &Hints| {
-        let mut stored = hints.clone();
-        stored.retain(|key, _| ["serial", "model"].contains(&key.as_str()));
-        let may_match = |disk: &Disk| {
-            matches(
-                &json!({"serial": disk.serial, "model": disk.model}),
-                &stored,
-            ) != Some(false)
-        };
-        lost.iter().any(may_match)
-            && !entries(inventory).any(|entry| matches(entry, hints) == Some(true))
+    let is_unused =
+        |hints: &&Hints| !entries(inventory).any(|entry| matches(entry, hints) == Some(true));
+    let may_be_skipped = |disk: &Disk| {
+        hints.iter().filter(is_unused).any(|hints| {
+            let mut stored = hints.clone();
+            stored.retain(|key, _| ["serial", "model"].contains(&key.as_str()));
+            let entry = json!({"serial": disk.serial, "model": disk.model});
+            matches(&entry, &stored) != Some(false)
+        })
     };
     Some(Missing {
         text: format!(
@@ -170,8 +176,9 @@ pub fn missing(node: &NodeRecord, known: &[Disk], inventory: &Value) -> Option<M
             list(&lost)
         ),
         is_certain: new.is_empty()
-            && !lost.iter().all(is_volume)
-            && !hints.iter().any(may_name_lost),
+            && lost
+                .iter()
+                .any(|disk| !is_volume(disk) && !may_be_skipped(disk)),
         disks: lost,
     })
 }

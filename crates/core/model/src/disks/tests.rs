@@ -325,6 +325,12 @@ fn a_volume_is_certainly_missing_if_the_others_have_their_wwns() {
     node.edit_disks(|disks| disks.volumes = volume_wwns(&json!({"disks": before})));
     assert_eq!(verdict(&node, &[volume('a', "0x2")]), Some(true));
     assert_eq!(verdict(&node, &[volume('a', "0x3")]), Some(false));
+
+    let all = [volume('a', "0x1"), volume('b', "0x2"), volume('c', "0x9")];
+    node.edit_disks(|disks| disks.volumes = volume_wwns(&json!({"disks": all})));
+    node.properties = object(&json!({"skip_block_devices": [{"name": "/dev/sdc"}]}));
+    assert_eq!(verdict(&node, &all), None);
+    assert_eq!(verdict(&node, &all[1..]), Some(true));
 }
 
 #[test]
@@ -350,4 +356,13 @@ fn an_array_leaves_data_only_if_the_agent_may_have_skipped_a_member() {
         let (record, _) = ErasureRecord::of(&NodeRecord::default(), &found, false);
         assert_eq!(record.array().is_some(), leaves_data, "{kind}");
     }
+}
+
+#[test]
+fn a_skipped_disk_that_is_gone_excuses_no_other() {
+    let all = [disk('a', "A"), disk('b', "B"), disk('c', "C")];
+    let mut node = node_with(&all);
+    node.properties = object(&json!({"skip_block_devices": [{"serial": "C"}]}));
+    assert_eq!(verdict(&node, &all[..2]), Some(false));
+    assert_eq!(verdict(&node, &all[..1]), Some(true));
 }

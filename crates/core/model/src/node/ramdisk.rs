@@ -9,7 +9,7 @@ use super::provision::ProvisionState;
 use super::record::NodeRecord;
 use crate::hardware::{BootInterface, DeployInterface, PowerDriver};
 use crate::json::Json;
-use crate::machine::{BootDevice, Flow};
+use crate::machine::{BmcCommand, BootDevice, Flow, PowerAction};
 use crate::secret::is_same;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -309,6 +309,19 @@ impl Ramdisk {
     pub fn is_booting(node: &NodeRecord) -> bool {
         let info = node.driver_internal_info.text();
         allows_lookup(node.provision_state) && info.contains(BOOT) && !info.contains(URL)
+    }
+
+    /// Whether an agent of earlier work can still run in the machine: the boot has begun, but the
+    /// machine was neither switched on from off, nor has its restart ended. A new agent repeats a
+    /// lookup that is too early.
+    #[must_use]
+    pub fn may_meet_earlier_agent(node: &NodeRecord) -> bool {
+        let write = node
+            .intent
+            .as_ref()
+            .and_then(|intent| intent.write.as_ref());
+        let is_started = write.is_some_and(|one| one.command == BmcCommand::Power(PowerAction::On));
+        Self::is_booting(node) && !Self::is_awaited(node) && !is_started
     }
 
     /// Whether a lookup has got the token of this boot.

@@ -116,9 +116,7 @@ pub(crate) async fn lookup(cluster: Handle, origin: Origin, call: Call) -> Resul
     }
     cluster.fresh().await?;
     let node = find(&cluster, uuid, &macs).map_err(|refusal| refuse(&cluster, origin, refusal))?;
-    // Until the restart is over, only an agent of earlier work can run in the machine. A new agent
-    // that is quicker than the BMC's report of the power state repeats its lookup after a 404.
-    if token_to_give(&node).is_some() && Ramdisk::is_booting(&node) && !Ramdisk::is_awaited(&node) {
+    if token_to_give(&node).is_some() && Ramdisk::may_meet_earlier_agent(&node) {
         return Err(resource_not_found());
     }
     let token = token_for(&cluster, origin, &call, &node).unwrap_or_else(|reason| {

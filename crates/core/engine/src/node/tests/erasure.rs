@@ -385,3 +385,18 @@ fn an_erasure_beside_a_kept_remote_disk_deletes_no_raid_and_fails_if_an_array_st
         assert!(world.rows_with("which other has shown too") > 0);
     }
 }
+
+#[test]
+fn an_erasure_runs_although_a_recorded_member_of_the_mirror_is_skipped() {
+    let mut world = World::with_disks(software_raid);
+    world.agent.disks.push(json!({"name": "/dev/md127"}));
+    let lsblk = r#"KNAME="sda" FSTYPE="linux_raid_member"
+KNAME="sdb""#;
+    let mut inventory = json!({"disks": world.agent.disks});
+    baton_model::disks::add_lsblk(&mut inventory, lsblk);
+    world.agent.disks = inventory["disks"].as_array().cloned().unwrap_or_default();
+    let skipped = json!({"skip_block_devices": [{"serial": "B"}]});
+    world.edit(NodeEdit::Properties(object(skipped)));
+    world.owe_erasure();
+    assert_eq!(world.work(Verb::Delete, None), [METADATA, DELETE, ERASE]);
+}

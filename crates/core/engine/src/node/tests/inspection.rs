@@ -484,3 +484,17 @@ fn a_second_boot_serves_any_machine_only_after_a_refusal_and_begins_soon() {
         assert_eq!(world.state(), ProvisionState::Manageable, "{reports:?}");
     }
 }
+
+#[test]
+fn a_second_boot_follows_a_refusal_also_without_a_timeout() {
+    use baton_model::timeline::{Entry, EntryKind};
+    let mut world = World::with_agent(|_| {});
+    (world.usual_boot, world.settings.waits.inspect) = (Some(Duration::from_secs(200)), None);
+    world.inspect();
+    world.advance(Duration::from_secs(10));
+    let refusal = Entry::new(EntryKind::UnexpectedMachine, "a", "b");
+    world.request(8, NodeRequest::Observed(refusal));
+    world.advance(Duration::from_secs(280));
+    let ramdisk = baton_model::node::ramdisk::Ramdisk::of(world.record()).expect("a boot");
+    assert!(ramdisk.serves_any_machine());
+}

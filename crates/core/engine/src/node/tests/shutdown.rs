@@ -181,3 +181,16 @@ fn a_power_off_ends_the_wait_for_a_shutdown() {
     assert!(world.responses.contains(&(9, Ok(NodeResponse::Accepted))));
     assert_eq!(world.bmc, Ok(PowerReading::Off));
 }
+
+#[test]
+fn only_a_machine_that_was_started_again_has_no_earlier_agent() {
+    use baton_model::node::ramdisk::Ramdisk;
+    assert!(Ramdisk::may_meet_earlier_agent(hanging().record()));
+    // The BMC accepts the start, and still reports that the machine is off.
+    let mut world = World::deployable(|_| {});
+    world.obeys = false;
+    world.begin(Verb::Deploy, json!({}));
+    assert_eq!(world.power_commands().first(), Some(&ON));
+    assert!(!Ramdisk::is_awaited(world.record()));
+    assert!(!Ramdisk::may_meet_earlier_agent(world.record()));
+}

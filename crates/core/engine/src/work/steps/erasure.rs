@@ -128,10 +128,17 @@ pub(in crate::work) fn with_raid_steps(
         }
         None => disks::software_raid(node, &inventory).map(Value::from),
     };
-    let create = volumes.zip(added(CREATE_RAID)).map(|(volumes, mut step)| {
-        step[RAID_TARGET] = json!({"logical_disks": volumes});
-        step
-    });
+    // A member can have been named in `skip_block_devices` since.
+    let spares_skipped = |target: &Value| {
+        !disks::has_skipped_disks(node, &inventory)
+            || disks::without_kept_members(node, target.clone(), &inventory).is_ok()
+    };
+    let target = volumes.map(|volumes| json!({"logical_disks": volumes}));
+    let create =
+        (target.filter(spares_skipped).zip(added(CREATE_RAID))).map(|(target, mut step)| {
+            step[RAID_TARGET] = target;
+            step
+        });
     let is_forced = node.owes_strict_erasure()
         || node.holders().handover.is_some() && disks::has_data_beside_array(&inventory)
         || steps.iter().any(is_added);
