@@ -98,7 +98,7 @@ class Ramdisk:
         return [one.serialize() for one in self.manager.list_block_devices()]
 
     def logs(self) -> str:
-        """Returns the archive that the agent makes of the output of its programs. The model has only `lsblk --pairs`."""
+        """Returns the archive that the agent makes of its programs' output. The model has only `lsblk --pairs`."""
 
         def output(command: list[str]) -> io.BytesIO:
             return io.BytesIO(self.storage.lsblk_pairs().encode() if "--pairs" in command else b"")
