@@ -34,6 +34,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("provision/src/agent/", "agent is busy"),
     ("provision/src/conductor/", "failure.details"),
     ("provision/src/conductor/disk_plan.rs", "written to device"),
+    ("provision/src/conductor/read_only.rs", "flagged read-only"),
     // The first line of a file.
     ("", "== FORMAT"),
 ];

@@ -102,6 +102,15 @@ pub fn volume_wwns(inventory: &Value) -> Box<[Box<str>]> {
     wwns.filter(|wwn| !wwn.is_empty()).collect()
 }
 
+/// Whether the machine has had this disk of an inventory before. A new volume of a controller can
+/// differ from a known one only in its WWN.
+pub(super) fn is_known(node: &NodeRecord, inventory: &Value, entry: &Value) -> bool {
+    let (volumes, wwn) = (node.known_volumes(), wwn(entry));
+    let is_new_volume =
+        || !volumes.is_empty() && !volumes.contains(&wwn) && volume_wwns(inventory).contains(&wwn);
+    Disk::of(entry).count_in(node.known_disks()) > 0 && !is_new_volume()
+}
+
 /// Disks that a ramdisk has not found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Missing {

@@ -3,7 +3,7 @@
 //! The agent returns the request as its result, and a request without `physical_disks` means all
 //! disks of that boot. So baton adds the members before it stores `raid_config`.
 
-use super::count::{arrays, disks, entries, own};
+use super::count::{arrays, disks, entries, is_known, own};
 use super::node::{is_skipped, skip_hints};
 use super::record::Disk;
 use crate::hardware::root_device::choice::{Choice, choose, hints_in, matches, names_one_disk};
@@ -177,7 +177,7 @@ fn with_replacements(
     let named = Vec::from_iter(wanted.iter().flat_map(members).cloned());
     let is_spare = |entry: &&Value| {
         !known.is_empty()
-            && !known.iter().any(|one| one.is_same(&Disk::of(entry)))
+            && !is_known(node, inventory, entry)
             && !named.iter().any(|member| may_name(member, entry))
             && is_skipped(&skipped, entry) == Some(false)
     };
@@ -316,6 +316,26 @@ mod tests {
         for today in [remote, Value::Null] {
             assert_eq!(again(&mirror("AB"), "", "AC", &today), Some(mirror("AB")));
         }
+    }
+
+    #[test]
+    fn a_volume_with_a_new_wwn_replaces_a_member_that_looked_the_same() {
+        let volumes = |wwns: [&str; 3]| {
+            let mut all = inventory("VVV");
+            for (at, wwn) in wwns.into_iter().enumerate() {
+                all["disks"][at]["wwn"] = wwn.into();
+            }
+            all
+        };
+        let (before, mut node) = (volumes(["0xa1", "0xb2", "0xc3"]), NodeRecord::default());
+        node.raid_config = config(&json!([{"wwn": "0xa1"}, {"wwn": "0xb2"}]));
+        let known = (counted(&node, &before), crate::disks::volume_wwns(&before));
+        node.edit_disks(|disks| (disks.known, disks.volumes) = known);
+        let made = software_raid(&node, &volumes(["0xc3", "0xd4", "0xb2"])).unwrap();
+        assert_eq!(
+            members(&made[0]),
+            [json!({"wwn": "0xd4"}), json!({"wwn": "0xb2"})]
+        );
     }
 
     #[test]

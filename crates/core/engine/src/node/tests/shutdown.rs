@@ -190,7 +190,7 @@ fn only_a_machine_that_was_started_again_has_no_earlier_agent() {
     let mut world = World::deployable(|_| {});
     world.obeys = false;
     world.begin(Verb::Deploy, json!({}));
-    assert_eq!(world.power_commands().first(), Some(&ON));
+    assert_eq!(world.power_commands().last(), Some(&ON));
     assert!(!Ramdisk::is_awaited(world.record()));
     assert!(!Ramdisk::may_meet_earlier_agent(world.record()));
 }

@@ -197,15 +197,20 @@ pub(in crate::work) fn remember_deployed(
     view: NodeView<'_>,
     found: &AgentSteps,
 ) -> Vec<NodeChange> {
-    let mut changes = remember(view, &found.inventory);
     let (node, inventory) = (view.node, Value::Object(found.inventory.to_map()));
-    let wwns = disks::volume_wwns(&inventory);
+    let (counted, wwns) = (
+        disks::counted(node, &inventory),
+        disks::volume_wwns(&inventory),
+    );
     // The missing disks can have become one of these volumes.
-    let has_all = disks::counted(node, &inventory).len() >= node.known_disks().len()
+    let has_all = counted.len() >= node.known_disks().len()
         && (node.disks.as_ref()).is_none_or(|disks| disks.known_before.is_empty());
-    if Feature::DiskPlans.is_in(found.level) && has_all && *wwns != *node.known_volumes() {
-        changes.push(NodeChange::KnownVolumes(wwns));
+    let is_changed = inventory["disks"].is_array() && *wwns != *node.known_volumes();
+    if !(Feature::DiskPlans.is_in(found.level) && has_all && is_changed) {
+        return remember(view, &found.inventory);
     }
+    let mut changes = know(node, counted, &inventory);
+    changes.push(NodeChange::KnownVolumes(wwns));
     changes
 }
 
