@@ -52,7 +52,7 @@ class Node:
 
     async def rest(self) -> None:
         fields = "provision_state,target_provision_state,target_power_state,reservation,last_error,raid_config"
-        fields += ",properties,provision_updated_at,lessee"
+        fields += ",properties,lessee"
         pause = 0.05
         while True:
             self.record = node = await self.send("GET", f"nodes/{self.name}?fields={fields}")
@@ -85,13 +85,13 @@ class Node:
 
     async def lend(self, project: str | None, work: Work) -> None:
         """Waits for the erasure if the command announces one."""
-        before = self.record["provision_updated_at"]
+        before = self.server.steps
         patch = [{"op": "add", "path": "/lessee", "value": project}]
         lines = await self.conductor.bulk("edit", {"select": self.name, "edit": {"patch": patch}})
         assert lines[-1].get("done"), lines
         work.releases = "its disks are overwritten" in str(lines)
         await self.rest()
-        while work.releases and self.record["provision_updated_at"] == before:
+        while work.releases and self.server.steps == before:
             await asyncio.sleep(0.1)
             await self.rest()
 

@@ -40,8 +40,8 @@ class Server:
         }
         self.rng = random.Random(0)
         self.can_shut_down, self.summarizes, self.is_on, self.runs_system = True, False, False, False
-        # How often a running system has lost its power, and how many images were written.
-        self.power_cuts = self.images = 0
+        # How often a running system has lost its power, and how many steps have run and images were written.
+        self.power_cuts = self.steps = self.images = 0
         # Runs once, before the next agent calls.
         self.before_agent: Callable[[], Awaitable[Any]] | None = None
         self.agent: asyncio.Task[None] | None = None
@@ -200,6 +200,7 @@ class Server:
 
     async def run_step(self, ramdisk: Ramdisk, params: Any) -> Any:
         step, node = params["step"], params["node"]
+        self.steps += 1
         given = {
             "hint": node["instance_info"].get("root_device") or node["properties"].get("root_device"),
             "skip": node["properties"].get("skip_block_devices"),
