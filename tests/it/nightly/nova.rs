@@ -10,6 +10,27 @@ use std::process::{Command, Stdio};
 #[test]
 #[ignore = "needs programs"]
 fn a_real_nova_creates_uses_and_deletes_servers() {
+    run(None, &[]);
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn the_disks_are_overwritten_between_two_tenants_of_a_real_nova() {
+    // As after `baton setup`, cleaning overwrites the disks only between projects.
+    let options = [
+        ("automated_clean = false\n", ""),
+        ("[DEFAULT]\n", "[DEFAULT]\nsite_defaults = true\n"),
+        (
+            "[deploy]\n",
+            "[deploy]\nerase_devices_priority = 0\nfast_track = false\n",
+        ),
+    ];
+    run(Some("erased_for_the_next_tenant"), &options);
+}
+
+/// Runs one `scenario`, or the usual ones. `options` has replacements for each configuration.
+#[expect(clippy::expect_used, reason = "a test of real processes")]
+fn run(scenario: Option<&str>, options: &[(&str, &str)]) {
     let data = tempfile::tempdir().expect("a directory");
     let mut dev = Dev::start(1, &data.path().join("baton"));
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -19,6 +40,7 @@ fn a_real_nova_creates_uses_and_deletes_servers() {
         .arg(data.path().join("openstack"))
         .arg(format!("http://127.0.0.1:{}", dev.api(1)))
         .arg(format!("http://127.0.0.1:{}", dev.control()))
+        .envs(scenario.map(|name| ("SCENARIOS", name)))
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
@@ -44,17 +66,14 @@ fn a_real_nova_creates_uses_and_deletes_servers() {
         let text = std::fs::read_to_string(dev.config(conductor)).expect("readable");
         let text = text.replace("[conductor]\n", "[conductor]\npower_corrections_max = 0\n");
         assert!(text.contains("read_back_after = 2\n"));
-        let text = text.replace("read_back_after = 2\n", "");
-        // As after `baton setup`, cleaning overwrites the disks only between projects.
-        assert!(text.contains("[deploy]\n"));
-        let cleaning = "[deploy]\nerase_devices_priority = 0\nfast_track = false\n";
-        let text = text.replace("[deploy]\n", cleaning);
+        let mut text = text.replace("read_back_after = 2\n", "");
+        for (old, new) in options {
+            assert!(text.contains(old), "{old}");
+            text = text.replace(old, new);
+        }
         std::fs::write(dev.config(conductor), text).expect("writable");
     }
-    dev.join_cloud(
-        "auth_strategy = \"keystone\"\nsite_defaults = true",
-        &sections,
-    );
+    dev.join_cloud("auth_strategy = \"keystone\"", &sections);
     let mut input = cloud.stdin.take().expect("piped");
     writeln!(input).expect("it reads");
     let has_passed = cloud.wait().expect("it ends").success();

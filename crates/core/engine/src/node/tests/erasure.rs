@@ -400,3 +400,20 @@ KNAME="sdb""#;
     world.owe_erasure();
     assert_eq!(world.work(Verb::Delete, None), [METADATA, DELETE, ERASE]);
 }
+
+#[test]
+fn a_volume_is_missed_also_after_others_were_merged() {
+    let volume = |(name, size): (&str, u64)| json!({"name": format!("/dev/sd{name}"), "serial": "C", "wwn": name, "size": size});
+    let mut world = World::with_disks(|_| {});
+    for sizes in [
+        &[("a", 5), ("b", 5), ("c", 2), ("d", 2)][..],
+        &[("a", 5), ("b", 5), ("e", 4)],
+    ] {
+        world.agent.disks = sizes.iter().copied().map(volume).collect();
+        world.work(Verb::Rebuild, None);
+    }
+    world.agent.disks.remove(0);
+    world.owe_erasure();
+    world.work(Verb::Delete, None);
+    assert!(world.last_error().contains("2 of 3 disks"));
+}

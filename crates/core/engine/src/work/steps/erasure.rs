@@ -202,11 +202,13 @@ pub(in crate::work) fn remember_deployed(
         disks::counted(node, &inventory),
         disks::volume_wwns(&inventory),
     );
-    // The missing disks can have become one of these volumes.
+    // The missing disks can have become a volume that only its WWN tells from them.
     let has_all = counted.len() >= node.known_disks().len()
         && (node.disks.as_ref()).is_none_or(|disks| disks.known_before.is_empty());
+    let is_new = |disk: &Disk| node.known_disks().iter().all(|one| one.size != disk.size);
+    let is_clear = has_all || counted.iter().any(is_new);
     let is_changed = inventory["disks"].is_array() && *wwns != *node.known_volumes();
-    if !(Feature::DiskPlans.is_in(found.level) && has_all && is_changed) {
+    if !(Feature::DiskPlans.is_in(found.level) && is_clear && is_changed) {
         return remember(view, &found.inventory);
     }
     let mut changes = know(node, counted, &inventory);
