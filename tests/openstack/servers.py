@@ -321,7 +321,7 @@ def erased_for_the_next_tenant(cloud: Cloud) -> None:
     """Needs automated cleaning, so it runs only by its name."""
 
     def steps() -> list[str]:
-        return re.findall(r'"step-finished", "step": "(\w+)"', json.dumps(simulator("/activity?after=0")))
+        return re.findall(r'"step-finished"[^}]*"step": "(\w+)"', json.dumps(simulator("/activity?after=0")))
 
     project = cloud.stack.add_project("next", "tenant")
     network, image = cloud.network("next", 600, project_id=project), upload(cloud.api, "public", visibility="public")
