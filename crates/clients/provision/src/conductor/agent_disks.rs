@@ -5,7 +5,6 @@ use crate::agent::{Agent, Command, CommandReport};
 use crate::agent_logs;
 use crate::file_calls::INSPECTIONS;
 use baton_model::disks;
-use baton_model::json::Json;
 use baton_model::level::Feature;
 use baton_model::machine::{Flow, Inventory};
 use baton_model::node::record::NodeRecord;
@@ -40,14 +39,17 @@ fn current_logs(commands: &[CommandReport]) -> Option<&CommandReport> {
 impl Inner {
     /// Returns the parts of an inventory that decisions about disks need. The logs take seconds,
     /// so they are read only for an array, or for a disk that an erasure may pass. No error fails
-    /// the work.
+    /// the work. Without an inventory, the result is null.
     pub(super) async fn disks_of(
         &self,
         node: &NodeRecord,
-        found: &Inventory,
+        found: Option<&Inventory>,
         agent: &Agent,
         commands: &[CommandReport],
-    ) -> Json {
+    ) -> Value {
+        let Some(found) = found else {
+            return Value::Null;
+        };
         let mut parts = found.document.to_map();
         parts.retain(|key, _| ["disks", "system_vendor"].contains(&key.as_str()));
         let mut inventory = Value::Object(parts);
@@ -62,7 +64,7 @@ impl Inner {
                 }
             }
         }
-        inventory.as_object().map_or(Json::EMPTY, Json::from_map)
+        inventory
     }
 
     async fn lsblk(&self, agent: &Agent, commands: &[CommandReport]) -> Result<String, String> {

@@ -82,14 +82,7 @@ impl Inner {
             Some(found) => Some(found),
             None => (self.client.run(agent, &Command::GetHardwareInfo).await?).inventory(),
         };
-        Ok(match found {
-            Some(found) => self
-                .disks_of(node, &found, agent, commands)
-                .await
-                .to_map()
-                .into(),
-            None => Value::Null,
-        })
+        Ok(self.disks_of(node, found.as_ref(), agent, commands).await)
     }
 
     /// Returns the disk of the step that has ended with `result`. The image is written, so no error

@@ -109,14 +109,7 @@ impl Inner {
             }
             report => report.ok().and_then(|report| report.inventory()),
         };
-        let mut inventory = match found {
-            Some(found) => self
-                .disks_of(node, &found, agent, commands)
-                .await
-                .to_map()
-                .into(),
-            None => Value::Null,
-        };
+        let mut inventory = self.disks_of(node, found.as_ref(), agent, commands).await;
         let inspected = stored_inventory(&self.records.state.copy(), node.id).unwrap_or_default();
         let names = result["clean_result"].as_object();
         let deploy = &self.records.options.deploy;

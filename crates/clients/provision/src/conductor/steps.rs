@@ -231,10 +231,8 @@ impl Inner {
         if let Some(found) = found.as_ref().filter(|_| needs_check) {
             self.check_machine(node, found).await?;
         }
-        let inventory = match &found {
-            Some(found) => self.disks_of(node, found, &agent, &[]).await,
-            None => Json::EMPTY,
-        };
+        let inventory = self.disks_of(node, found.as_ref(), &agent, &[]).await;
+        let inventory = inventory.as_object().map_or(Json::EMPTY, Json::from_map);
         let remote_disks = self.remote_disks(node, &inventory).await;
         let port = needs_port.then(|| {
             let inventory = found.map_or(Value::Null, |found| found.document.to_map().into());
