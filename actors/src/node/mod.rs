@@ -241,6 +241,7 @@ fn context<'a>(
         wall: shared.env.clock.wall(),
         lease_until: shared.lease.until(),
         objects: written,
+        level: state.level(),
         settings,
         host: &shared.host,
         randomness: std::array::from_fn(|_| shared.env.entropy.next_u64()),

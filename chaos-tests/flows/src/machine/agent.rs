@@ -100,7 +100,7 @@ fn steps(flow: Flow) -> AgentSteps {
         steps: STEPS.map(describe).into(),
         version: Json::EMPTY,
         port: None,
-        level: baton_model::level::LEVEL,
+        of_cleaning: (flow == Flow::Deploy).then(|| Box::new(steps(Flow::Clean))),
         remote_disks: None,
         inventory: Json::EMPTY,
         has_own_raid_steps: false,

@@ -135,6 +135,7 @@ fn context<'a>(
         parent: node.and_then(|node| Parent::of(state, node)),
         usual_boot: None,
         objects: &[],
+        level: state.level(),
         settings,
         host: "conductor",
         randomness: [random; 6],

@@ -73,6 +73,8 @@ pub struct Context<'a> {
     /// [inputs](baton_model::inspection::report::inputs) of an inspection, the runbook of
     /// automated cleaning, or the recorded firmware versions.
     pub objects: &'a [Arc<Object>],
+    /// The feature level of the cluster.
+    pub level: u32,
     /// The configuration options that affect nodes.
     pub settings: &'a NodeSettings,
     /// The name of this conductor.

@@ -610,7 +610,6 @@ impl Entry<'_> {
                     record.note_system_hints();
                 }
             }
-            NodeChange::KnownVolumes(wwns) => record.edit_disks(|disks| disks.volumes = wwns),
             NodeChange::Handover(handover) => record.begin_handover(handover),
             NodeChange::RemoteDisks(remote) => record.set_remote_disks(remote),
             NodeChange::Erased(erasure) => record.store_erasure(*erasure, self.at),

@@ -551,9 +551,6 @@ pub enum NodeChange {
     /// Set the machine's remote disks.
     #[serde(serialize_with = "Since::<9>::variant")]
     RemoteDisks(Box<[crate::disks::RemoteDisk]>),
-    /// Set the WWNs of the volumes of the machine's controller.
-    #[serde(serialize_with = "Since::<9>::variant")]
-    KnownVolumes(Box<[Box<str>]>),
     /// Begin the erasure of a former holder's data.
     #[serde(serialize_with = "Since::<9>::variant")]
     Handover(crate::disks::Handover),

@@ -122,6 +122,12 @@ impl CommandReport {
         })
     }
 
+    /// Whether this is the command that collects the agent's logs.
+    #[must_use]
+    pub fn is_logs(&self) -> bool {
+        &*self.name == "collect_system_logs"
+    }
+
     fn result(&self) -> Option<&Value> {
         match &self.state {
             CommandState::Succeeded(result) => Some(result),
@@ -166,7 +172,7 @@ impl CommandReport {
             steps,
             version,
             port: None,
-            level: 0,
+            of_cleaning: None,
             remote_disks: None,
             inventory: Json::EMPTY,
         })

@@ -98,8 +98,7 @@ pub(super) fn of(node: &NodeRecord, deploy: &DeploySection) -> Json {
 /// Whether the agent overwrites a disk whose secure erase fails. An erasure that baton has added to
 /// a site's cleaning must not fail for a frozen disk.
 pub(super) fn overwrites_frozen(node: &NodeRecord, deploy: &DeploySection) -> bool {
-    deploy.continue_if_disk_secure_erase_fails
-        || node.holders().handover.is_some_and(|one| one.is_added)
+    deploy.continue_if_disk_secure_erase_fails || node.has_added_erasure()
 }
 
 /// Returns the disk erase options, which the agent reads from `driver_internal_info`

@@ -114,7 +114,7 @@ impl Inner {
         let names = result["clean_result"].as_object();
         let deploy = &self.records.options.deploy;
         let passes_read_only =
-            read_only::may_pass(node) && read_only::mark(&mut inventory, commands);
+            node.has_added_erasure() && read_only::mark(&mut inventory, commands);
         let options = json!({
             "enable_ata_secure_erase": deploy.enable_ata_secure_erase,
             "enable_nvme_secure_erase": deploy.enable_nvme_secure_erase,
@@ -136,6 +136,19 @@ impl Inner {
 mod tests {
     use super::*;
     use crate::agent::CommandState::Succeeded;
+
+    #[test]
+    fn a_mirror_that_is_created_again_does_not_take_the_place_of_a_hinted_disk() {
+        let target = json!({"logical_disks": [{"is_root_volume": true}]});
+        let step = json!({IN_BAND: true, RAID_TARGET: target});
+        let step = step.as_object().map(Json::from_map).unwrap();
+        let mut node = NodeRecord::default();
+        node.properties = Json::parse(r#"{"root_device": {"serial": "A"}}"#).unwrap();
+        let mut document = NodeDocument::default();
+        add_raid_target(&mut document, &node, &step);
+        let sent = document.node.to_map().remove("target_raid_config");
+        assert_eq!(sent, Some(json!({"logical_disks": [{}]})));
+    }
 
     #[test]
     fn only_an_inventory_after_the_erasure_is_used() {

@@ -9,11 +9,6 @@ use baton_model::machine::Flow;
 use baton_model::node::record::NodeRecord;
 use serde_json::Value;
 
-/// Whether the node's erasure must not fail for a read-only disk.
-pub(super) fn may_pass(node: &NodeRecord) -> bool {
-    node.holders().handover.is_some_and(|one| one.is_added)
-}
-
 /// Returns the read-only disk that has failed a command. The agent has it only in a sentence
 /// (`hardware.py`, `erase_block_device`).
 fn refused_disk(command: &CommandReport) -> Option<&str> {
@@ -33,7 +28,7 @@ pub(super) fn is_retried(
     report: &CommandReport,
 ) -> bool {
     let failures = commands.iter().filter_map(refused_disk);
-    may_pass(node) && refused_disk(report).is_some() && failures.count() == 1
+    node.has_added_erasure() && refused_disk(report).is_some() && failures.count() == 1
 }
 
 /// Marks the disk that has failed a command in an inventory. Returns whether baton then knows the

@@ -239,19 +239,33 @@ impl Inner {
             nic::for_system(&self.records.state.copy(), node, &inventory, &agent.url)
         });
         let port = port.flatten().map(Box::new);
-        let command = Command::GetSteps {
-            kind: flow,
-            document: self.records.document(node),
+        // A site that never cleans can have a hardware manager that fails to list clean steps.
+        let of_cleaning = match flow == Flow::Deploy && node.may_erase_in_deployment() {
+            true => self.offers(node, &agent, Flow::Clean).await?.map(Box::new),
+            false => None,
         };
-        let report = self.client.run(&agent, &command).await?;
-        let steps = report.steps(flow).map(|steps| AgentSteps {
+        let steps = self.offers(node, &agent, flow).await?;
+        let steps = steps.map(|steps| AgentSteps {
             port,
             inventory,
-            level: self.records.state.read().level(),
+            of_cleaning,
             remote_disks,
             ..steps
         });
         steps.ok_or_else(|| ProvisionError::transient("the deploy agent sent no list of steps"))
+    }
+
+    async fn offers(
+        &self,
+        node: &NodeRecord,
+        agent: &Agent,
+        flow: Flow,
+    ) -> Result<Option<AgentSteps>, ProvisionError> {
+        let command = Command::GetSteps {
+            kind: flow,
+            document: self.records.document(node),
+        };
+        Ok(self.client.run(agent, &command).await?.steps(flow))
     }
 
     async fn inventory(&self, node: &NodeRecord, agent: &Agent) -> Option<Inventory> {
@@ -334,7 +348,7 @@ impl Inner {
                     }
                     _ => {
                         erasure::add_raid_target(&mut document, node, &step);
-                        if name == ERASE_STEP && read_only::may_pass(node) {
+                        if name == ERASE_STEP && node.has_added_erasure() {
                             self.pass_read_only(node, flow, &agent, &commands, &mut document)
                                 .await;
                         }

@@ -304,11 +304,11 @@ impl FlowWork {
                 if node.holders().handover.is_some() {
                     list = erasure::with_raid_steps(view, self.flow, list, found);
                 }
-                of_disks.extend(erasure::remember_deployed(view, found));
+                of_disks.extend(erasure::remember(view, &found.inventory));
             }
             Flow::Service => {}
         }
-        if is_first && Feature::Holders.is_in(found.level) {
+        if is_first && Feature::Holders.is_in(view.context.level) {
             of_disks.extend(handover::data_left(view, self.flow, &list));
         }
         let of_plan = match disk_plan::fit(node, self.flow, &mut progress, &mut list, found) {

@@ -403,6 +403,7 @@ mod tests {
                 parent: None,
                 usual_boot: None,
                 objects: &[],
+                level: baton_model::level::LEVEL,
                 settings: &settings,
                 host: "one",
                 randomness: [0; 6],

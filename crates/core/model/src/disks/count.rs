@@ -1,7 +1,7 @@
 //! Compares the disks that a ramdisk finds with those that the machine is known to have.
 
 use super::node::{is_skipped, skip_hints};
-use super::record::{DISKS_MAX, Disk, is_array, list, wwn};
+use super::record::{DISKS_MAX, Disk, difference, is_array, list};
 use crate::hardware::root_device::choice::{Hints, matches};
 use crate::node::record::NodeRecord;
 use serde_json::{Value, json};
@@ -89,26 +89,9 @@ pub fn counted(node: &NodeRecord, inventory: &Value) -> Box<[Disk]> {
     own(inventory).filter(is_erased).map(Disk::of).collect()
 }
 
-/// Returns the WWNs of the machine's disks that share a serial number, as the volumes of a
-/// controller do. A volume that is created again gets a new one.
-#[must_use]
-pub fn volume_wwns(inventory: &Value) -> Box<[Box<str>]> {
-    let disks = Vec::from_iter(own(inventory));
-    let has_twin = |disk: &&&Value| {
-        let mut same = disks.iter().filter(|one| one["serial"] == disk["serial"]);
-        same.nth(1).is_some()
-    };
-    let wwns = disks.iter().filter(has_twin).map(|disk| wwn(disk));
-    wwns.filter(|wwn| !wwn.is_empty()).collect()
-}
-
-/// Whether the machine has had this disk of an inventory before. A new volume of a controller can
-/// differ from a known one only in its WWN.
-pub(super) fn is_known(node: &NodeRecord, inventory: &Value, entry: &Value) -> bool {
-    let (volumes, wwn) = (node.known_volumes(), wwn(entry));
-    let is_new_volume =
-        || !volumes.is_empty() && !volumes.contains(&wwn) && volume_wwns(inventory).contains(&wwn);
-    Disk::of(entry).count_in(node.known_disks()) > 0 && !is_new_volume()
+/// Whether the machine has had this disk of an inventory before.
+pub(super) fn is_known(node: &NodeRecord, entry: &Value) -> bool {
+    Disk::of(entry).count_in(node.known_disks()) > 0
 }
 
 /// Disks that a ramdisk has not found.
@@ -126,26 +109,14 @@ pub struct Missing {
 /// missing.
 #[must_use]
 pub fn missing(node: &NodeRecord, known: &[Disk], inventory: &Value) -> Option<Missing> {
-    let (hints, mut lost, mut new) = (skip_hints(node), known.to_vec(), Vec::new());
+    let hints = skip_hints(node);
     // An older agent can have shown a remote disk as a local one.
     let attached = entries(inventory).filter(|entry| Attachment::of(entry) != Attachment::Local);
-    // A skipped volume of a controller can look like one that is gone.
-    let wwns = Vec::from_iter(own(inventory).map(wwn));
-    let has_all_volumes = node.known_volumes().iter().all(|one| wwns.contains(one));
-    let may_be_known = |entry: &&Value| {
-        has_all_volumes
-            || is_skipped(&hints, entry) != Some(true)
-            || !node.known_volumes().contains(&wwn(entry))
-    };
-    for entry in own(inventory).filter(may_be_known).chain(attached) {
-        let disk = Disk::of(entry);
-        match lost.iter().position(|one| one.is_same(&disk)) {
-            Some(at) => drop(lost.remove(at)),
-            None if Attachment::of(entry) != Attachment::Local => {}
-            None if is_skipped(&hints, entry) == Some(true) => {}
-            None => new.push(disk),
-        }
-    }
+    let present = Vec::from_iter(own(inventory).chain(attached).map(Disk::of));
+    let lost = difference(known, &present);
+    let unskipped = own(inventory).filter(|entry| is_skipped(&hints, entry) != Some(true));
+    let unskipped = Vec::from_iter(unskipped.map(Disk::of));
+    let new = difference(&unskipped, known);
     if lost.len() <= new.len() {
         let has_run_system = node.disks.as_ref().is_some_and(|one| one.has_run_system);
         // The system can have been on a remote disk.
@@ -158,13 +129,16 @@ pub fn missing(node: &NodeRecord, known: &[Disk], inventory: &Value) -> Option<M
     }
     // Any new disk can be a volume of the lost ones. Two volumes with one serial number can become
     // one that only its WWN tells from either.
-    let may_be_new = |entry: &&Value| !node.known_volumes().contains(&wwn(entry));
+    let may_be_new =
+        |found: &&Disk| found.wwn.is_empty() || !known.iter().any(|disk| disk.wwn == found.wwn);
     let is_volume = |disk: &Disk| {
-        let twins = known.iter().filter(|one| one.serial == disk.serial);
+        let has_serial = |other: &&Disk| other.serial == disk.serial;
         !disk.serial.is_empty()
-            && twins.count() > 1
-            && (own(inventory).filter(may_be_new))
-                .any(|entry| Disk::of(entry).serial == disk.serial)
+            && known.iter().filter(has_serial).count() > 1
+            && unskipped
+                .iter()
+                .filter(may_be_new)
+                .any(|found| has_serial(&found))
     };
     // An entry that matches no disk can have been added for one that is gone.
     let is_unused =

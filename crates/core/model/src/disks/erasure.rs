@@ -60,7 +60,13 @@ impl ErasureRecord {
             (Some(true), _) if is_array(entry) || !may_be_member(entry) => Fate::Erased,
             _ => Fate::Unknown,
         };
-        let disks = Vec::from_iter(all.iter().map(|entry| (Disk::of(entry), fate(entry))));
+        // Only a cluster that stores holders can store WWNs, and the disks that keep their holder.
+        let has_holders = !node.holders().is_empty();
+        let disk = |entry: &Value| match has_holders {
+            true => Disk::of(entry),
+            false => Disk::of(entry).without_wwn(),
+        };
+        let disks = Vec::from_iter(all.iter().map(|entry| (disk(entry), fate(entry))));
         let serial = text(&inventory["system_vendor"]["serial_number"]);
 
         // A disk that has appeared since the step began does not count as found.
@@ -97,10 +103,9 @@ impl ErasureRecord {
             skips_read_only
                 .then_some("the agent reports a read-only disk as erased, although it skips it"),
         ];
-        // Only a cluster that stores holders can store these.
-        let unerased = match node.holders().is_empty() {
-            true => Vec::new(),
-            false => found.unerased(node, missed.as_ref()),
+        let unerased = match has_holders {
+            true => found.unerased(node, missed.as_ref()),
+            false => Vec::new(),
         };
         let record = Self {
             unerased,

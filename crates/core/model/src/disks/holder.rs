@@ -3,13 +3,11 @@
 
 use super::plan::installs;
 use super::record::{DISKS_MAX, Disk, ErasureRecord, Handover, Holder, Holders};
-use super::record::{Unerased, UnerasedDisk};
+use super::record::{Unerased, UnerasedDisk, difference};
 use crate::hardware::DeployInterface;
 use crate::machine::Flow;
 use crate::node::protection::ProtectionKind;
-use crate::node::provision::ProvisionState::{
-    Available, DeployFailed, DeployHold, Deploying, WaitCallBack,
-};
+use crate::node::provision::ProvisionState::{Available, DeployFailed};
 use crate::node::ramdisk::is_live;
 use crate::node::record::NodeRecord;
 use crate::node::steps::LESSEE_IS_AUTOMATIC;
@@ -64,17 +62,6 @@ impl Holder {
 /// Whether an instance of the node is installed on its disks.
 pub(super) fn uses_disks(node: &NodeRecord) -> bool {
     node.interfaces.deploy != DeployInterface::Fake && !is_live(node)
-}
-
-/// Returns those of `disks` that `others` lacks. Disks can look the same, so each counts once.
-fn difference(disks: &[Disk], others: &[Disk]) -> Vec<Disk> {
-    let mut rest = disks.to_vec();
-    for other in others {
-        if let Some(at) = rest.iter().position(|disk| disk.is_same(other)) {
-            rest.remove(at);
-        }
-    }
-    rest
 }
 
 impl Holders {
@@ -189,6 +176,14 @@ impl NodeRecord {
         self.is_protected_by(ProtectionKind::Erasure) && self.holders().handover.is_none()
     }
 
+    /// Whether the node's erasure is one that baton has added to the site's cleaning. It must not
+    /// fail for a frozen or a read-only disk.
+    #[must_use]
+    pub fn has_added_erasure(&self) -> bool {
+        let handover = self.holders().handover;
+        handover.is_some_and(|handover| handover.is_added)
+    }
+
     /// Begins a handover. In a deployment, the protection would refuse the steps.
     pub fn begin_handover(&mut self, handover: Handover) {
         self.edit_disks(|disks| disks.holders.handover = Some(handover));
@@ -215,7 +210,7 @@ impl NodeRecord {
             let before = old.present_holders();
             (holders.instance, holders.has_run) = (before.instance, before.has_run);
         }
-        let is_deploying = matches!(state, Deploying | WaitCallBack | DeployHold);
+        let is_deploying = self.is_deploying();
         let is_reassigned = (&old.owner, &old.lessee) != (&self.owner, &self.lessee);
         let is_changed = is_reassigned
             || state != old.provision_state

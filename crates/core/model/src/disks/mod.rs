@@ -20,7 +20,7 @@ mod system;
 #[cfg(test)]
 mod tests;
 
-pub use count::{Attachment, Missing, arrays, counted, missing, volume_wwns};
+pub use count::{Attachment, Missing, arrays, counted, missing};
 pub use effect::Effect;
 pub use lsblk::{add_lsblk, has_lsblk};
 pub use plan::{

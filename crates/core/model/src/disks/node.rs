@@ -73,12 +73,6 @@ impl NodeRecord {
         self.disks.as_ref().map_or(&[], |disks| &disks.known)
     }
 
-    /// Returns the WWNs of the controller's volumes at the last deployment.
-    #[must_use]
-    pub fn known_volumes(&self) -> &[Box<str>] {
-        self.disks.as_ref().map_or(&[], |disks| &disks.volumes)
-    }
-
     /// Returns the disk that has the system, if the deployment has recorded it.
     #[must_use]
     pub fn system_disk(&self) -> Option<&SystemDisk> {
@@ -98,6 +92,11 @@ impl NodeRecord {
             None if self.runs_image() => named_image(self),
             None => Map::new(),
         }
+    }
+
+    /// Whether a deployment has begun, and has neither succeeded nor failed.
+    pub(super) const fn is_deploying(&self) -> bool {
+        matches!(self.provision_state, Deploying | WaitCallBack | DeployHold)
     }
 
     pub(super) fn runs_image(&self) -> bool {
@@ -180,7 +179,7 @@ impl NodeRecord {
     /// changed from `old`. `apply` runs this code.
     pub(crate) fn follow_known_disks(&mut self, old: &Self) {
         let state = self.provision_state;
-        let is_deploying = matches!(state, Deploying | WaitCallBack | DeployHold);
+        let is_deploying = self.is_deploying();
         let has_before = (self.disks.as_ref()).is_some_and(|one| !one.known_before.is_empty());
         if is_deploying && !has_before && self.known_disks().len() < old.known_disks().len() {
             self.edit_disks(|disks| disks.known_before = old.known_disks().into());

@@ -8,7 +8,7 @@ use serde_json::Value;
 use std::fmt;
 
 /// The most disks of one machine that are stored. A server with eight shelves has about 850. The
-/// record of so many takes a fifth of the largest log entry.
+/// record of so many takes a quarter of the largest log entry.
 pub(super) const DISKS_MAX: usize = 1024;
 /// The length of a text from the agent. Models and serial numbers have up to 40 characters.
 pub(super) const TEXT_CHARS_MAX: usize = 48;
@@ -24,6 +24,9 @@ pub struct Disk {
     pub serial: Box<str>,
     /// In bytes.
     pub size: u64,
+    /// With its extension; empty if unknown. A controller's volumes can differ in nothing else.
+    #[serde(with = "crate::level::Since::<9>")]
+    pub wwn: Box<str>,
 }
 
 pub(super) fn text(value: &Value) -> Box<str> {
@@ -44,20 +47,42 @@ impl Disk {
             model: text(&entry["model"]),
             serial: text(&entry["serial"]),
             size: entry["size"].as_u64().unwrap_or_default(),
+            wwn: wwn(entry),
         }
     }
 
+    /// Returns the disk in the form that a cluster without [`crate::level::Feature::DiskPlans`]
+    /// can store.
+    #[must_use]
+    pub fn without_wwn(self) -> Self {
+        let wwn = Box::default();
+        Self { wwn, ..self }
+    }
+
     /// Whether this is `other` at another boot. The volumes of a controller can share a serial
-    /// number, so the size counts too.
+    /// number, so the size and the WWN count too. A WWN of another length says nothing: it is
+    /// unknown, or another ramdisk reports it in another form.
     pub(super) fn is_same(&self, other: &Self) -> bool {
         (&self.serial, self.size) == (&other.serial, other.size)
             && (!self.serial.is_empty() || self.model == other.model)
+            && (self.wwn.len() != other.wwn.len() || self.wwn.eq_ignore_ascii_case(&other.wwn))
     }
 
     /// Counts the disks that can be this one.
     pub(super) fn count_in<'a>(&self, all: impl IntoIterator<Item = &'a Self>) -> usize {
         all.into_iter().filter(|one| one.is_same(self)).count()
     }
+}
+
+/// Returns those of `disks` that `others` lacks. Disks can look the same, so each counts once.
+pub(super) fn difference(disks: &[Disk], others: &[Disk]) -> Vec<Disk> {
+    let mut rest = disks.to_vec();
+    for other in others {
+        if let Some(at) = rest.iter().position(|disk| disk.is_same(other)) {
+            rest.remove(at);
+        }
+    }
+    rest
 }
 
 pub(super) fn is_array(name: &str) -> bool {
@@ -116,10 +141,6 @@ pub struct DiskRecord {
     /// Whether the machine has, or has had, an instance.
     #[serde(with = "crate::level::Since::<9>")]
     pub instances: Instances,
-    /// The WWNs of the disks that have shared a serial number at the last deployment, as the
-    /// volumes of a controller do.
-    #[serde(with = "crate::level::Since::<9>")]
-    pub volumes: Box<[Box<str>]>,
     /// What `known` was, while a deployment runs that has found fewer disks.
     #[serde(with = "crate::level::Since::<9>")]
     pub known_before: Box<[Disk]>,
@@ -247,7 +268,7 @@ impl fmt::Display for RemoteDisk {
 /// The disk that has the system of a machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SystemDisk {
-    /// As at the deployment.
+    /// As at the deployment, without its WWN.
     pub disk: Disk,
     /// With its extension; empty if unknown.
     pub wwn: Box<str>,

@@ -61,7 +61,7 @@ fn is_on_other_disks(node: &NodeRecord, inventory: &Value, array: &Value) -> boo
     let all = volumes(&node.raid_config);
     let root = all.iter().find(|one| one["is_root_volume"] == true);
     let named = root.and_then(|root| root["physical_disks"].as_array());
-    let is_known = |disk: &&Value| is_known(node, inventory, disk);
+    let is_known = |disk: &&Value| is_known(node, disk);
     (named.zip(members(inventory, array))).is_some_and(|(named, disks)| {
         let is_named = |disk: &&Value| named.iter().any(|member| may_name(member, disk));
         !named.is_empty() && !disks.iter().any(is_named) && disks.iter().any(is_known)

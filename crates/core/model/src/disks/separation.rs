@@ -90,6 +90,16 @@ pub fn has_data_beside_array(inventory: &Value) -> bool {
     disks(inventory).any(is_beside_array)
 }
 
+impl NodeRecord {
+    /// Whether the node's deployment may have to erase another holder's data first.
+    #[must_use]
+    pub fn may_erase_in_deployment(&self) -> bool {
+        let foreign = Occasion::Deployment.foreign_data(self, Separation::On);
+        let holders = self.holders();
+        foreign.is_some() || holders.handover.is_some() || !holders.unerased.is_empty()
+    }
+}
+
 impl Provided {
     /// Whether the node's disks are erased between projects.
     #[must_use]

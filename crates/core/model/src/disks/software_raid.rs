@@ -141,7 +141,7 @@ fn with_known_members(node: &NodeRecord, wanted: &[Value], today: &[&Value]) -> 
         let mut entry = match left.iter().position(|one| known.is_same(&Disk::of(one))) {
             Some(at) => left.remove(at).clone(),
             None if serial.is_empty() => return None,
-            None => json!({"model": model, "serial": serial, "size": known.size}),
+            None => json!({"model": model, "serial": serial, "size": known.size, "wwn": known.wwn}),
         };
         // A hint with a name has meant the name of that time.
         if !serial.is_empty() && today.iter().filter(|one| one["serial"] == **serial).count() < 2 {
@@ -177,7 +177,7 @@ fn with_replacements(
     let named = Vec::from_iter(wanted.iter().flat_map(members).cloned());
     let is_spare = |entry: &&Value| {
         !known.is_empty()
-            && !is_known(node, inventory, entry)
+            && !is_known(node, entry)
             && !named.iter().any(|member| may_name(member, entry))
             && is_skipped(&skipped, entry) == Some(false)
     };
@@ -329,8 +329,8 @@ mod tests {
         };
         let (before, mut node) = (volumes(["0xa1", "0xb2", "0xc3"]), NodeRecord::default());
         node.raid_config = config(&json!([{"wwn": "0xa1"}, {"wwn": "0xb2"}]));
-        let known = (counted(&node, &before), crate::disks::volume_wwns(&before));
-        node.edit_disks(|disks| (disks.known, disks.volumes) = known);
+        let known = counted(&node, &before);
+        node.edit_disks(|disks| disks.known = known);
         let made = software_raid(&node, &volumes(["0xc3", "0xd4", "0xb2"])).unwrap();
         assert_eq!(
             members(&made[0]),

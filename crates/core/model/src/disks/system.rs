@@ -62,7 +62,7 @@ impl SystemDisk {
 
     pub(super) fn of(entry: &Value) -> Self {
         Self {
-            disk: Disk::of(entry),
+            disk: Disk::of(entry).without_wwn(),
             wwn: wwn(entry),
             members: Box::default(),
         }

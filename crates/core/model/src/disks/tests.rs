@@ -322,15 +322,22 @@ fn a_volume_is_certainly_missing_if_the_others_have_their_wwns() {
     let volume = |letter, wwn| with(disk(letter, "CONTROLLER"), "wwn", wwn);
     let before = [volume('a', "0x1"), volume('b', "0x2")];
     let mut node = node_with(&before);
-    node.edit_disks(|disks| disks.volumes = volume_wwns(&json!({"disks": before})));
     assert_eq!(verdict(&node, &[volume('a', "0x2")]), Some(true));
     assert_eq!(verdict(&node, &[volume('a', "0x3")]), Some(false));
 
     let all = [volume('a', "0x1"), volume('b', "0x2"), volume('c', "0x9")];
-    node.edit_disks(|disks| disks.volumes = volume_wwns(&json!({"disks": all})));
     node.properties = object(&json!({"skip_block_devices": [{"name": "/dev/sdc"}]}));
     assert_eq!(verdict(&node, &all), None);
     assert_eq!(verdict(&node, &all[1..]), Some(true));
+}
+
+#[test]
+fn a_wwn_in_another_form_is_no_new_disk() {
+    let node = node_with(&[with(disk('a', "A"), "wwn", "0xA1"), disk('b', "B")]);
+    for wwn in ["0xa1", "0xa1ff00", ""] {
+        let found = [with(disk('a', "A"), "wwn", wwn)];
+        assert_eq!(verdict(&node, &found), Some(true), "{wwn}");
+    }
 }
 
 #[test]

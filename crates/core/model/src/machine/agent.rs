@@ -91,9 +91,10 @@ pub struct AgentSteps {
     /// controller. It stays on this conductor.
     #[serde(skip)]
     pub has_own_raid_steps: bool,
-    /// The feature level of the cluster. It stays on this conductor.
+    /// What the agent offers for a cleaning, if a deployment may have to erase the disks. It stays
+    /// on this conductor.
     #[serde(skip)]
-    pub level: u32,
+    pub of_cleaning: Option<Box<Self>>,
     /// The machine's remote disks; `None` if they were not read. It stays on this conductor.
     #[serde(skip)]
     pub remote_disks: Option<Box<[crate::disks::RemoteDisk]>>,

@@ -24,6 +24,7 @@ pub(super) struct Agent {
     pub(super) offers: Vec<serde_json::Value>,
     /// The entries of its inventory. Without any, it reports nothing about disks.
     pub(super) disks: Vec<serde_json::Value>,
+    /// Whether a site's own hardware manager has the RAID steps of a cleaning.
     pub(super) has_own_raid_steps: bool,
     /// How many erasures an array of `disks` outlasts; with `None`, the agent can delete it.
     pub(super) array_lives: Option<u32>,
@@ -77,10 +78,10 @@ impl Agent {
         ];
         AgentSteps {
             port: None,
-            level: baton_model::level::LEVEL,
+            of_cleaning: (flow == Flow::Deploy).then(|| Box::new(self.list(Flow::Clean))),
             remote_disks: self.remote_disks.clone(),
             inventory: self.inventory(),
-            has_own_raid_steps: self.has_own_raid_steps,
+            has_own_raid_steps: self.has_own_raid_steps && flow == Flow::Clean,
             steps: usual
                 .into_iter()
                 .chain(self.offers.iter().cloned().map(object))

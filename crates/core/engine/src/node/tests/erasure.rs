@@ -65,18 +65,34 @@ impl World {
         } else {
             300
         } {
-            self.advance(Duration::from_secs(1));
             if takeover == Some(second) {
+                self.advance(Duration::from_secs(1));
                 self.rebuild();
-                continue;
-            }
-            let is_silent = Ramdisk::of(self.record()).is_some_and(|one| one.url.is_none());
-            if is_silent && self.state().is_waiting() {
-                self.send_heartbeat();
+            } else {
+                self.pass_second();
             }
         }
         self.agent.earlier = 0;
         std::mem::take(&mut self.agent.done)
+    }
+
+    /// Lets a second pass, after which an agent that has just booted sends its first heartbeat.
+    pub(super) fn pass_second(&mut self) {
+        self.advance(Duration::from_secs(1));
+        let is_silent = Ramdisk::of(self.record()).is_some_and(|ramdisk| ramdisk.url.is_none());
+        if is_silent && self.state().is_waiting() {
+            self.send_heartbeat();
+        }
+    }
+
+    pub(super) fn repair_cleaning(&mut self) {
+        assert_eq!(self.state(), ProvisionState::CleanFailed);
+        self.agent.fails = None;
+        self.edit(NodeEdit::Maintenance {
+            on: false,
+            reason: None,
+        });
+        self.work(Verb::Manage, None);
     }
 
     pub(super) fn owe_erasure(&mut self) {
@@ -183,13 +199,7 @@ fn an_erasure_stays_owed_until_the_raid_is_there_again() {
     world.owe_erasure();
     world.agent.fails = Some(CREATE);
     world.work(Verb::Delete, None);
-    assert_eq!(world.state(), ProvisionState::CleanFailed);
-    world.agent.fails = None;
-    world.edit(NodeEdit::Maintenance {
-        on: false,
-        reason: None,
-    });
-    world.work(Verb::Manage, None);
+    world.repair_cleaning();
     assert_eq!(world.work(Verb::Clean, None), [DELETE, ERASE, CREATE]);
     assert!(!world.record().is_protected_by(Erasure));
 }
@@ -416,4 +426,22 @@ fn a_volume_is_missed_also_after_others_were_merged() {
     world.owe_erasure();
     world.work(Verb::Delete, None);
     assert!(world.last_error().contains("2 of 3 disks"));
+}
+
+#[test]
+fn a_second_lost_volume_fails_an_erasure_after_a_deployment_has_accepted_the_first() {
+    let mut world = World::with_disks(|_| {});
+    let volume = |name, wwn| json!({"name": name, "serial": "CONTROLLER", "wwn": wwn});
+    world.agent.disks = vec![
+        volume("/dev/sda", "0x1"),
+        volume("/dev/sdb", "0x2"),
+        volume("/dev/sdc", "0x3"),
+    ];
+    for _ in 0..2 {
+        world.work(Verb::Rebuild, None);
+        world.agent.disks.pop();
+    }
+    world.owe_erasure();
+    world.work(Verb::Delete, None);
+    assert!(world.last_error().contains("1 of 2 disks"));
 }

@@ -3,8 +3,9 @@
 use super::deployment::object;
 use super::erasure::{CREATE, DELETE, ERASE, METADATA, software_raid};
 use super::*;
-use baton_model::disks::Separation;
+use baton_model::disks::{CleaningSteps, Separation};
 use baton_model::node::protection::ProtectionKind::Erasure;
+use baton_model::settings::CleaningRunbooks;
 use serde_json::json;
 
 const WRITE: &str = "deploy.write_image";
@@ -26,14 +27,16 @@ impl World {
         self.work(Verb::Deploy, takeover)
     }
 
-    fn repair_cleaning(&mut self) {
-        assert_eq!(self.state(), ProvisionState::CleanFailed);
-        self.agent.fails = None;
-        self.edit(NodeEdit::Maintenance {
-            on: false,
-            reason: None,
-        });
-        self.work(Verb::Manage, None);
+    /// Begins work, and returns while the agent overwrites the disks.
+    fn begin_erasure(&mut self, verb: Verb) {
+        assert_eq!(self.verb(verb, json!({})), Ok(NodeResponse::Accepted));
+        for _ in 0..300 {
+            self.pass_second();
+            if self.agent.done.iter().any(|step| step == ERASE) {
+                return;
+            }
+        }
+        panic!("no erasure has begun: {}", self.last_error());
     }
 }
 
@@ -145,5 +148,65 @@ fn the_history_says_whose_data_stays_if_a_site_or_a_node_has_opted_out() {
         let steps = world.work(Verb::Delete, None);
         assert_eq!(steps, [METADATA][..usize::from(is_site)]);
         assert_eq!(world.rows_with("data of project red may stay"), 1);
+    }
+}
+
+#[test]
+fn a_deployment_adds_no_raid_step_of_a_site_that_could_delete_a_controllers_volumes() {
+    let mut world = World::of_holder(None, |_| {});
+    world.work(Verb::Delete, None);
+    world.agent.has_own_raid_steps = true;
+    assert_eq!(world.deploy_for_nova("red", None), [ERASE, WRITE]);
+}
+
+#[test]
+fn a_deployment_adds_no_raid_step_that_the_agent_lacks() {
+    let mut world = World::of_holder(None, |_| {});
+    world.work(Verb::Delete, None);
+    world.agent.offers.clear();
+    assert_eq!(world.deploy_for_nova("red", None), [ERASE, WRITE]);
+}
+
+#[test]
+fn an_erasure_that_is_aborted_or_whose_lock_is_broken_is_repeated_for_the_next_project() {
+    let ends: [fn(&mut World); 2] = [
+        |world| assert!(world.verb(Verb::Abort, json!({})).is_ok()),
+        World::break_lock,
+    ];
+    for end in ends {
+        let mut world = World::of_holder(Some("red"), |_| {});
+        world.begin_erasure(Verb::Delete);
+        end(&mut world);
+        world.run_work(None);
+        assert!(world.record().is_protected_by(Erasure));
+        world.repair_cleaning();
+        assert_eq!(world.work(Verb::Provide, None), [METADATA, DELETE, ERASE]);
+
+        let mut world = World::of_holder(None, |_| {});
+        world.work(Verb::Delete, None);
+        let info = json!({"image_source": "file:///a.raw", "project_id": "red"});
+        world.edit(NodeEdit::InstanceInfo(object(info)));
+        world.begin_erasure(Verb::Deploy);
+        end(&mut world);
+        assert_eq!(world.run_work(None), [DELETE, ERASE]);
+        assert_eq!(world.state(), ProvisionState::DeployFailed);
+        assert_eq!(world.work(Verb::Deploy, None), [DELETE, ERASE, WRITE]);
+    }
+}
+
+#[test]
+fn where_only_some_nodes_have_a_runbook_the_others_keep_projects_apart() {
+    for runbook in [None, Some("CUSTOM_CLEAN")] {
+        let mut world = World::of_holder(Some("red"), |_| {});
+        world.settings.provided.cleaning = CleaningSteps::HYBRID;
+        world.settings.cleaning_runbooks = Some(CleaningRunbooks {
+            default: runbook.map(Into::into),
+            ..CleaningRunbooks::default()
+        });
+        world.agent.fails = Some(WRITE);
+        world.work(Verb::Rebuild, None);
+        world.edit(NodeEdit::Lessee(Some("blue".into())));
+        let response = world.verb(Verb::Deploy, json!({}));
+        assert_eq!(response.is_ok(), runbook.is_some(), "{response:?}");
     }
 }

@@ -13,7 +13,7 @@ use baton_model::machine::{AgentSteps, Flow};
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
-use baton_model::node::steps::{IN_BAND, Progress, RAID_TARGET, name};
+use baton_model::node::steps::{IN_BAND, Progress, RAID_TARGET, name, name_of};
 use serde_json::{Value, json};
 
 /// The key of the steps whose erasure has left data, so that it is repeated in a new boot.
@@ -54,6 +54,12 @@ pub(in crate::work) fn drop_repeat(view: NodeView<'_>, steps: &mut Vec<Value>) {
     }
 }
 
+/// Returns what the agent offers for a cleaning. Only that list has the RAID steps around an
+/// erasure, and shows whose they are.
+fn of_cleaning(found: &AgentSteps) -> &AgentSteps {
+    found.of_cleaning.as_deref().unwrap_or(found)
+}
+
 /// Whether the agent's deletion of RAID touches only what the erasure may destroy.
 fn may_delete(node: &NodeRecord, found: &AgentSteps) -> bool {
     let remote = found.remote_disks.as_deref();
@@ -63,7 +69,7 @@ fn may_delete(node: &NodeRecord, found: &AgentSteps) -> bool {
     // software RAID. A site's hardware manager also has the steps that it inherits.
     disks::skips_no_raid(node, &found.inventory.to_map().into())
         && remote.all(|one| one.kept.is_none())
-        && (!found.has_own_raid_steps || disks::is_software_raid(&node.raid_config))
+        && (!of_cleaning(found).has_own_raid_steps || disks::is_software_raid(&node.raid_config))
 }
 
 /// Whether the machine may have a mirror that its deployments rely on.
@@ -99,15 +105,8 @@ pub(in crate::work) fn with_raid_steps(
     };
     let priority = rest[erase].get("priority").cloned();
     let added = |wanted: &str| {
-        let mut offers = found
-            .steps
-            .iter()
-            .map(|offer| Value::Object(offer.to_map()));
-        let mut step = match flow {
-            // The agent lists these steps only for a cleaning, and the generic manager has them.
-            Flow::Deploy => json!({"interface": "raid", "step": wanted.split_once('.')?.1}),
-            _ => offers.find(|offer| name(offer) == wanted)?,
-        };
+        let mut offers = of_cleaning(found).steps.iter();
+        let mut step = Value::Object(offers.find(|offer| name_of(offer) == wanted)?.to_map());
         (step[IN_BAND], step["priority"]) = (true.into(), priority.clone().unwrap_or(json!(0)));
         Some(step)
     };
@@ -142,7 +141,7 @@ pub(in crate::work) fn with_raid_steps(
     let is_forced = node.owes_strict_erasure()
         || node.holders().handover.is_some() && disks::has_data_beside_array(&inventory)
         || steps.iter().any(is_added);
-    let is_harmless = Feature::RaidMembers.is_in(found.level)
+    let is_harmless = Feature::RaidMembers.is_in(view.context.level)
         && !steps
             .iter()
             .chain(&rest[..erase])
@@ -173,7 +172,14 @@ pub(in crate::work) fn ends_with_running_step(node: &NodeRecord) -> bool {
 
 /// Returns the changes that store the `found` disks of an `inventory`. A replacement is known by
 /// being new, so `raid_config` has to name it from now on.
-fn know(node: &NodeRecord, found: Box<[Disk]>, inventory: &Value) -> Vec<NodeChange> {
+fn know(view: NodeView<'_>, mut found: Box<[Disk]>, inventory: &Value) -> Vec<NodeChange> {
+    let node = view.node;
+    if !Feature::DiskPlans.is_in(view.context.level) {
+        found = found.into_iter().map(Disk::without_wwn).collect();
+    }
+    if *found == *node.known_disks() {
+        return Vec::new();
+    }
     let volumes = disks::software_raid(node, inventory);
     let config = volumes.map(|all| disks::with_software_raid(&node.raid_config, &all));
     let config = config.filter(|config| *config != node.raid_config);
@@ -185,35 +191,10 @@ fn know(node: &NodeRecord, found: Box<[Disk]>, inventory: &Value) -> Vec<NodeCha
 /// deployment. While an erasure is owed, only an operator lowers their number.
 pub(in crate::work) fn remember(view: NodeView<'_>, inventory: &Json) -> Vec<NodeChange> {
     let inventory = Value::Object(inventory.to_map());
-    let found = disks::counted(view.node, &inventory);
-    match inventory["disks"].is_array() && *found != *view.node.known_disks() && !is_owed(view) {
-        true => know(view.node, found, &inventory),
+    match inventory["disks"].is_array() && !is_owed(view) {
+        true => know(view, disks::counted(view.node, &inventory), &inventory),
         false => Vec::new(),
     }
-}
-
-/// Like [`remember`], for a deployment, which also stores the volumes of the controller.
-pub(in crate::work) fn remember_deployed(
-    view: NodeView<'_>,
-    found: &AgentSteps,
-) -> Vec<NodeChange> {
-    let (node, inventory) = (view.node, Value::Object(found.inventory.to_map()));
-    let (counted, wwns) = (
-        disks::counted(node, &inventory),
-        disks::volume_wwns(&inventory),
-    );
-    // The missing disks can have become a volume that only its WWN tells from them.
-    let has_all = counted.len() >= node.known_disks().len()
-        && (node.disks.as_ref()).is_none_or(|disks| disks.known_before.is_empty());
-    let is_new = |disk: &Disk| node.known_disks().iter().all(|one| one.size != disk.size);
-    let is_clear = has_all || counted.iter().any(is_new);
-    let is_changed = inventory["disks"].is_array() && *wwns != *node.known_volumes();
-    if !(Feature::DiskPlans.is_in(found.level) && is_clear && is_changed) {
-        return remember(view, &found.inventory);
-    }
-    let mut changes = know(node, counted, &inventory);
-    changes.push(NodeChange::KnownVolumes(wwns));
-    changes
 }
 
 /// Returns the changes before the first of a cleaning's `steps`.
@@ -226,7 +207,7 @@ pub(in crate::work) fn count(
     let (known, today) = (node.known_disks(), disks::counted(node, &inventory));
     // If a site's own deletion also takes a controller's volume, the erasure then misses a disk.
     if found.has_own_raid_steps && steps.iter().any(is_added) && today.len() > known.len() {
-        return know(node, today, &inventory);
+        return know(view, today, &inventory);
     }
     // The record of an erasure has its own warning.
     if !inventory["disks"].is_array() || steps.iter().any(|step| name(step) == ERASE_STEP) {
@@ -328,7 +309,7 @@ pub(super) fn finish(run: StepRun<'_>, found: &AgentErasure) -> StepResult {
     }
     let mut changes = vec![NodeChange::Erased(Box::new(record))];
     if let Some(known) = found.known(node) {
-        changes.extend(know(node, known, &found.inventory.to_map().into()));
+        changes.extend(know(view, known, &found.inventory.to_map().into()));
     }
     let is_lost = has_tried && !has_array && !later.iter().any(is_raid);
     if is_lost && disks::has_software_raid(&node.raid_config) {

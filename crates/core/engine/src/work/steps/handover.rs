@@ -83,7 +83,7 @@ pub(in crate::work) fn due(
     found: &AgentSteps,
 ) -> Result<Option<Handover>, String> {
     let (node, provided) = (view.node, provided(view.context.settings, view.node));
-    let may_begin = Feature::Holders.is_in(found.level)
+    let may_begin = Feature::Holders.is_in(view.context.level)
         && provided.separates(node)
         && !node.is_protected_by(ProtectionKind::Erasure);
     if !may_begin {

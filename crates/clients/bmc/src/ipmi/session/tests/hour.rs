@@ -198,6 +198,7 @@ fn context(now: Mono, settings: &NodeSettings) -> Context<'_> {
         parent: None,
         usual_boot: None,
         objects: &[],
+        level: baton_model::level::LEVEL,
         settings,
         host: "one",
         randomness: [0; 6],
