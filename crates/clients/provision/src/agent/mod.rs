@@ -179,6 +179,23 @@ impl AgentClient {
         commands.map_err(|reason| call.error(AgentErrorKind::Garbled(reason.into())))
     }
 
+    /// Has the agent collect its logs, and also returns logs that take longer than one request.
+    ///
+    /// # Errors
+    /// The agent has not finished them while the attempts of another command have lasted.
+    pub async fn wait_for_logs(&self, agent: &Agent) -> Result<CommandReport, AgentError> {
+        let error = match self.run(agent, &Command::CollectSystemLogs).await {
+            Err(error) if error.is_unsure() => error,
+            result => return result,
+        };
+        // The agent runs one command at a time (`extensions/base.py`, `execute_command`), so the
+        // logs are in its list when it has responded to the next one.
+        self.run(agent, &Command::Sync).await?;
+        let mut newest = self.commands(agent).await?.into_iter().rev();
+        let previous = newest.find(|command| &*command.name != "sync");
+        previous.filter(CommandReport::is_logs).ok_or(error)
+    }
+
     async fn call(&self, call: &AgentRequest<'_>) -> Result<Value, AgentError> {
         let mut attempt = 1;
         loop {

@@ -1,7 +1,7 @@
 //! Reads the disks of a machine from its deploy agent, with the members of each software RAID.
 
 use super::Inner;
-use crate::agent::{Agent, Command, CommandReport};
+use crate::agent::{Agent, CommandReport};
 use crate::agent_logs;
 use crate::file_calls::INSPECTIONS;
 use baton_model::disks;
@@ -14,13 +14,9 @@ use serde_json::Value;
 /// The file of the agent's logs that lists the parents of each block device (`hardware.py`).
 const LSBLK: &str = "lsblk-full";
 
-fn is_logs(command: &CommandReport) -> bool {
-    &*command.name == "collect_system_logs"
-}
-
 /// Returns the agent's last command, apart from those for its logs.
 pub(super) fn last_command(commands: &[CommandReport]) -> Option<&CommandReport> {
-    commands.iter().rfind(|command| !is_logs(command))
+    commands.iter().rfind(|command| !command.is_logs())
 }
 
 /// Returns the agent's last logs, unless a step can have changed the arrays since.
@@ -33,7 +29,7 @@ fn current_logs(commands: &[CommandReport]) -> Option<&CommandReport> {
             || step == "deploy.write_image"
     };
     let mut since = commands.iter().rev().take_while(keeps_arrays);
-    since.find(|command| is_logs(command))
+    since.find(|command| command.is_logs())
 }
 
 impl Inner {
@@ -71,7 +67,7 @@ impl Inner {
         let archive = match current_logs(commands) {
             Some(report) => report.system_logs(),
             None => {
-                let report = self.client.run(agent, &Command::CollectSystemLogs).await;
+                let report = self.client.wait_for_logs(agent).await;
                 report.map_err(|error| error.to_string())?.system_logs()
             }
         };

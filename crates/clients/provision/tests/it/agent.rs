@@ -290,3 +290,24 @@ fn no_secret_is_in_a_commands_debug_text() {
     };
     assert!(!format!("{command:?} {command}").contains("salt"));
 }
+
+#[tokio::test]
+async fn logs_that_outlast_their_request_are_taken_from_the_list_of_commands() {
+    let logs = json!({ "system_logs": "bG9ncw==" });
+    let logs = command("collect_system_logs", "SUCCEEDED", logs);
+    let step = command("execute_clean_step", "SUCCEEDED", json!({}));
+    let sync = command("sync", "SUCCEEDED", Value::Null);
+    // Logs from before a step can show arrays that are gone.
+    for (commands, are_new) in [
+        ([&step, &logs, &sync], true),
+        ([&logs, &step, &sync], false),
+    ] {
+        let list = json_reply(json!({ "commands": commands }));
+        let agent = FakeAgent::start([Reply::Dies, json_reply(sync.clone()), list]).await;
+        let report = client().wait_for_logs(&agent.agent()).await;
+        assert_eq!(
+            report.is_ok_and(|logs| logs.system_logs().is_some()),
+            are_new
+        );
+    }
+}
