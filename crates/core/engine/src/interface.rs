@@ -22,11 +22,11 @@ use baton_model::machine::{
 use baton_model::node::held::HoldReason;
 use baton_model::node::identity::Identity;
 use baton_model::node::power::{PowerCause, PowerRequest, PowerState};
-use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::queued::QueueStatus;
 use baton_model::node::ramdisk::Randomness;
 use baton_model::node::record::NodeRecord;
+use baton_model::node::verdict::{MustBeOff, must_be_off};
 use baton_model::object::Object;
 use baton_model::planted::planted;
 use baton_model::port::cluster::ProposeError;
@@ -126,14 +126,14 @@ impl Context<'_> {
         node.wants_power_sync() && !self.is_only_observed()
     }
 
-    /// Whether power sync keeps the machine off after an emergency stop, in any provision state.
-    pub(super) fn keeps_stopped(&self, node: &NodeRecord) -> bool {
-        self.settings.force
-            && node.is_protected_by(ProtectionKind::EmergencyStop)
-            && !node.maintenance
-            && node.held.is_none()
-            && !node.has_other_machine()
-            && !self.is_only_observed()
+    /// Returns [`must_be_off`], with the exceptions that the node's record does not show.
+    pub(super) fn must_be_off(&self, node: &NodeRecord) -> MustBeOff {
+        match must_be_off(node) {
+            MustBeOff::Stopped if !self.settings.force || self.is_only_observed() => {
+                MustBeOff::Suspended
+            }
+            other => other,
+        }
     }
 }
 

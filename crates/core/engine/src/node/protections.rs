@@ -12,7 +12,7 @@ use baton_model::node::power::{Caller, PowerCause, PowerRequest, PowerState};
 use baton_model::node::protection::ProtectionKind::{Leak, Restore};
 use baton_model::node::queued::Queued;
 use baton_model::node::record::NodeRecord;
-use baton_model::node::verdict::decide_emergency;
+use baton_model::node::verdict::{MustBeOff, decide_emergency};
 
 /// The latest report on the machine's leak detectors that the record does not show yet.
 #[derive(Clone, Debug)]
@@ -24,8 +24,7 @@ pub(super) enum LeakReport {
 impl NodeCore {
     /// Whether the machine is read only to keep it off, because ordinary power sync does not apply.
     pub(super) fn is_only_kept_off(&self, context: Context<'_>) -> bool {
-        let node = &self.record;
-        node.must_stay_off() || context.keeps_stopped(node) && !node.wants_power_sync()
+        context.must_be_off(&self.record).stands() && !self.record.wants_power_sync()
     }
 
     /// Returns the change that switches a running machine off, if a fence, a lockout or an
@@ -33,17 +32,17 @@ impl NodeCore {
     /// only after an emergency stop.
     pub(super) fn standing_stop(&self, context: Context<'_>) -> Option<NodeChange> {
         decide_emergency(&self.record).ok()?;
-        if self.record.must_stay_off() {
-            return Some(NodeChange::Queue(Some(Queued {
+        match context.must_be_off(&self.record) {
+            MustBeOff::Barred => Some(NodeChange::Queue(Some(Queued {
                 request: PowerRequest::Off,
                 timeout_s: None,
                 caller: Some(Caller::Emergency),
                 rack: None,
                 serial: 0,
-            })));
+            }))),
+            MustBeOff::Stopped => Some(self.correction(context, PowerState::Off, None)),
+            MustBeOff::No | MustBeOff::Suspended => None,
         }
-        let is_stopped = context.keeps_stopped(&self.record);
-        is_stopped.then(|| self.correction(context, PowerState::Off, None))
     }
 
     /// Handles a read of a machine that is only kept off.
@@ -73,7 +72,7 @@ impl NodeCore {
         if matches!(&self.phase, Phase::Working(work) if work.is_paused())
             && self.due <= context.now
             && context.settings.sync_interval.is_some()
-            && self.record.must_stay_off()
+            && context.must_be_off(&self.record) == MustBeOff::Barred
             && PowerDriver::of(&self.record).has_bmc()
         {
             self.due = self.next_due(context);
@@ -83,7 +82,7 @@ impl NodeCore {
 
     /// Ends paused work whose machine was found running, so that power sync can switch it off.
     pub(super) fn end_paused(&mut self, context: Context<'_>, out: &mut Vec<Effect>) {
-        if self.record.must_stay_off()
+        if context.must_be_off(&self.record) == MustBeOff::Barred
             && decide_emergency(&self.record).is_ok()
             && let Some(work) = self.phase.take_work_if(Work::is_paused)
         {

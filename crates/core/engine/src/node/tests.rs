@@ -525,7 +525,7 @@ impl World {
         assert!(self.now < self.lease_until, "a write without a lease");
         let unfenced = &self.record().unfenced;
         let enforces_stop = matches!(intent.kind, IntentKind::Power { caller: None, .. })
-            && self.context().keeps_stopped(self.record());
+            && self.context().must_be_off(self.record()).stands();
         let is_early_stop =
             unfenced.is_some() && command == OFF && (self.core.is_urgent() || enforces_stop);
         if !is_early_stop {

@@ -22,7 +22,7 @@ use baton_model::node::provision::ProvisionState;
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::unfinished::{Suspended, Unfinished};
-use baton_model::node::verdict;
+use baton_model::node::verdict::{self, MustBeOff};
 use baton_model::planted::planted;
 use std::time::Duration;
 
@@ -253,7 +253,8 @@ impl WorkKind for Power {
         let node = view.node;
         // Power sync is no longer allowed to act on the node, for example because the node is in
         // maintenance by now.
-        let is_stop = self.request == PowerRequest::Off && view.context.keeps_stopped(node);
+        let is_stop = self.request == PowerRequest::Off
+            && view.context.must_be_off(node) == MustBeOff::Stopped;
         if self.is_by_sync() && !view.context.is_synced(node) && !is_stop {
             return Next::Done(vec![NodeChange::TargetPower(None)]);
         }

@@ -1,12 +1,14 @@
 //! Decides whether an action on a machine is allowed.
 //!
-//! [`decide`] runs when a request arrives, and again before each power command.
+//! [`decide`] runs when a request arrives, and again before each power command. [`must_be_off`]
+//! says whether baton switches a running machine off without a request.
 
 mod rules;
 
 use super::edit::Refused;
 use super::intent::IntentKind;
 use super::power::{Caller, PowerRequest, PowerState};
+use super::protection::ProtectionKind;
 use super::provision::Verb;
 use super::record::NodeRecord;
 use crate::ids::NodeId;
@@ -21,8 +23,8 @@ pub enum Initiator {
     Emergency,
     /// Nova.
     Compute,
-    /// Metal3: nobody has looked at this machine. So are provision requests, because they do not
-    /// name their sender.
+    /// Metal3, which acts without a person who has looked at the machine. Provision requests count
+    /// as this too, because they do not name their sender.
     Program,
     /// The request for a parent or child node.
     Relative,
@@ -165,6 +167,47 @@ pub fn decide(node: &NodeRecord, initiator: Initiator, action: Action) -> Verdic
 /// The lasting damage that it could do.
 pub fn decide_emergency(node: &NodeRecord) -> Result<(), Refused> {
     decide(node, Initiator::Emergency, Action::Power(PowerRequest::Off)).into_result()
+}
+
+/// The result of [`must_be_off`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum MustBeOff {
+    /// The node has no emergency stop, lockout or fence.
+    No,
+    /// The node has one of them, but baton leaves a running machine alone for now.
+    Suspended,
+    /// An emergency stop stands. A request for a start ends it.
+    Stopped,
+    /// A lockout or a fence stands. No request ends it, and no maintenance suspends it.
+    Barred,
+}
+
+impl MustBeOff {
+    /// Whether a stop, a lockout or a fence stands.
+    #[must_use]
+    pub const fn stands(self) -> bool {
+        matches!(self, Self::Stopped | Self::Barred)
+    }
+}
+
+/// Says whether the machine must be off because of an emergency stop, a lockout or a fence.
+/// [`decide_emergency`] says whether it is safe to switch it off now. `apply` does not call this
+/// function, so the function can change without a new feature level.
+#[must_use]
+pub fn must_be_off(node: &NodeRecord) -> MustBeOff {
+    use ProtectionKind::{EmergencyStop, Fence, Lockout};
+    let is_barred = node.is_protected_by(Lockout) || node.is_protected_by(Fence);
+    if !is_barred && !node.is_protected_by(EmergencyStop) {
+        MustBeOff::No
+    } else if node.has_other_machine() {
+        MustBeOff::Suspended
+    } else if is_barred {
+        MustBeOff::Barred
+    } else if node.maintenance || node.held.is_some() {
+        MustBeOff::Suspended
+    } else {
+        MustBeOff::Stopped
+    }
 }
 
 impl Refused {
