@@ -18,5 +18,5 @@
   serial: 1
   max_fail_percentage: 0
   tasks:
-    - name: Restart what has changed
+    - name: Restart each conductor that does not run what is installed
       ansible.builtin.include_role: {name: baton, tasks_from: restart}

@@ -4,7 +4,6 @@
     dest: "/var/cache/{{ baton_package | basename }}"
     mode: "0644"
   when: baton_package != ""
-  register: baton_copied
 
 - name: Install the Debian package
   ansible.builtin.apt:
@@ -44,7 +43,6 @@
     mode: "0400"
   loop: "{{ baton_files.results }}"
   no_log: true
-  register: baton_issued
 
 - name: Write the users of the API
   ansible.builtin.copy:
@@ -61,7 +59,6 @@
     owner: baton
     mode: "0400"
     validate: baton config check %s
-  register: baton_configured
 
 - name: Look for data of a cluster
   ansible.builtin.stat:
@@ -79,7 +76,6 @@
 - name: Start baton
   ansible.builtin.systemd_service: {name: baton, state: started, enabled: true, daemon_reload: true}
   throttle: 1
-  register: baton_start
 
 - name: Wait until all conductors work together
   ansible.builtin.include_tasks: wait.yml

@@ -7,3 +7,4 @@
   retries: 60
   delay: 1
   changed_when: false
+  check_mode: false
