@@ -9,6 +9,7 @@
 
 use super::decode;
 use super::exchange::HttpResponse;
+use super::fallback::Fallback;
 use super::pool::{Link, LoginMethod, RepeatSafety};
 use super::{CallScope, ONLY_READS, Shared};
 use crate::vendor::Vendor;
@@ -60,6 +61,8 @@ pub(super) struct Conversation<'a> {
     pub(super) retries_reads: bool,
     /// The BMC cannot open a session right now, so basic authentication is used for this call only.
     pub(super) basic_this_call: bool,
+    /// Set with `basic_this_call` if a refusal need not mean that the password is wrong.
+    pub(super) fallback: Option<Box<Fallback>>,
     /// Basic authentication was in doubt before this call. A response to the service root does not
     /// change that, because it needs no password.
     pub(super) tests_basic: bool,
@@ -180,9 +183,15 @@ impl Conversation<'_> {
             let status = response.status;
             let is_basic = self.uses_basic();
             if status.is_success() {
-                self.is_authenticated = true;
-                self.link.basic_works = is_basic;
+                if !self.is_root_in_fallback(path) {
+                    self.is_authenticated = true;
+                    self.link.basic_works = is_basic;
+                    self.accept_fallback();
+                }
                 return Ok(response);
+            }
+            if !matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
+                self.accept_fallback();
             }
             self.check_expiry(&response)?;
             match status {
@@ -249,7 +258,7 @@ impl Conversation<'_> {
                             _ => LoginMethod::Unknown,
                         };
                     }
-                    return Err(self.refused(&response));
+                    return Err(self.unauthenticated(&response));
                 }
                 StatusCode::NOT_ACCEPTABLE if !self.link.any_encoding => {
                     // Retry without `Accept-Encoding: identity`. According to sushy, some BMCs
@@ -261,7 +270,7 @@ impl Conversation<'_> {
                 }
                 status if status.is_redirection() => return Err(self.redirected(&response)),
                 _ if Vendor::means_login_delay(&decode::error_message(&response.body)) => {
-                    return Err(self.refused(&response));
+                    return Err(self.unauthenticated(&response));
                 }
                 // Whatever the status, a "busy" message means that the resource exists but is
                 // temporarily unavailable.

@@ -4,6 +4,7 @@
 use super::pool::RedfishSession;
 use baton_model::driver::redfish::RedfishTarget;
 use baton_model::machine::BmcError;
+use baton_model::port::machine::LOGIN_WAIT;
 use baton_model::secret::Secret;
 use std::collections::HashMap;
 use std::hash::BuildHasher as _;
@@ -12,15 +13,31 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Maximum number of accounts: ten times the number of nodes in the largest cluster. The map then
-/// takes about 100 MiB. When it is full, it is cleared.
+/// takes about 200 MiB. When it is full, it is cleared.
 const ACCOUNTS_MAX: usize = 1 << 20;
 
 /// The longest time for which a known BMC counts failed logins: that of a GB200.
 const LOCKOUT_WINDOW: Duration = Duration::from_secs(600);
 
+/// An iDRAC 9 blocks a client after three failed logins in 60 s. The rest is a margin.
+const SHORT_LOCKOUT_WINDOW: Duration = Duration::from_secs(75);
+
+/// The outcome of basic authentication in place of a session that the BMC could not open.
+#[derive(Clone, Copy)]
+pub(super) enum BasicState {
+    /// The response is still missing.
+    Sent(Instant),
+    Accepted,
+    /// The caller has not counted this refusal, because the password may be right.
+    Refused(Instant),
+}
+
 #[derive(Default)]
 pub(super) struct Account {
-    pub(super) has_had_session: bool,
+    /// The password that has opened the last session.
+    pub(super) session_password: Option<Secret<Box<str>>>,
+    /// The last fallback to basic authentication, and its password.
+    pub(super) basic: Option<(Secret<Box<str>>, BasicState)>,
     /// The newest session, until it has ended or no link uses it.
     pub(super) session: Weak<RedfishSession>,
     /// A session that a read-only client could not close. It is used instead of a further one.
@@ -40,7 +57,50 @@ impl Account {
             && self
                 .refused_at
                 .is_some_and(|at| at.elapsed() < LOCKOUT_WINDOW);
-        !self.has_had_session && !is_tried
+        self.session_password.is_none() && !is_tried && !self.is_basic_blocked(target)
+    }
+
+    pub(super) fn record_session(&mut self, target: &RedfishTarget, session: &Arc<RedfishSession>) {
+        self.session_password = Some(target.password.clone());
+        self.session = Arc::downgrade(session);
+        // An operator can switch basic authentication off before it is needed again.
+        self.basic
+            .take_if(|(_, state)| matches!(state, BasicState::Accepted));
+    }
+
+    /// Whether a call may fall back to basic authentication. If its outcome is open, the other
+    /// systems of the BMC have to wait for it.
+    pub(super) fn try_basic(&mut self, target: &RedfishTarget) -> bool {
+        if self.is_basic_blocked(target) {
+            return false;
+        }
+        if !matches!(self.basic_state(target), Some(BasicState::Accepted)) {
+            self.basic = Some((target.password.clone(), BasicState::Sent(Instant::now())));
+        }
+        true
+    }
+
+    /// Returns how long to send no login, if the BMC has refused a fallback and then a login.
+    pub(super) fn login_pause(&self, target: &RedfishTarget) -> Option<Duration> {
+        let BasicState::Refused(first) = self.basic_state(target)? else {
+            return None;
+        };
+        let is_refused_again = self.refused_at.is_some_and(|last| last > first);
+        let pause = SHORT_LOCKOUT_WINDOW.checked_sub(first.elapsed());
+        pause.filter(|_| is_refused_again)
+    }
+
+    fn is_basic_blocked(&self, target: &RedfishTarget) -> bool {
+        match self.basic_state(target) {
+            Some(BasicState::Sent(at)) => at.elapsed() < LOGIN_WAIT,
+            Some(BasicState::Refused(at)) => at.elapsed() < LOCKOUT_WINDOW,
+            Some(BasicState::Accepted) | None => false,
+        }
+    }
+
+    fn basic_state(&self, target: &RedfishTarget) -> Option<BasicState> {
+        let (password, state) = self.basic.as_ref()?;
+        (*password == target.password).then_some(*state)
     }
 }
 

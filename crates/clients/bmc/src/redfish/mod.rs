@@ -10,9 +10,9 @@
 //!
 //! The modules form layers, each of which uses only the earlier ones: `decode` (JSON), `tls` and
 //! `stream` (a connection), `exchange` (one request), `pool` (state per BMC), `delivery` (choice of
-//! connection), `conversation` and `failure` (statuses, error messages), `session` (login),
-//! `resource` and `change` (reading and changing resources), `system`, `reset`, `boot` and the rest
-//! (Redfish operations).
+//! connection), `conversation` and `failure` (statuses, error messages), `session` and `fallback`
+//! (login), `resource` and `change` (reading and changing resources), `system`, `reset`, `boot` and
+//! the rest (Redfish operations).
 //!
 //! This client does not decide when and how often a call is retried. The sync pool, the conductor's
 //! scheduler for all BMC calls, does that.
@@ -42,6 +42,7 @@ mod event_stream;
 mod events;
 mod exchange;
 mod failure;
+mod fallback;
 mod fault_search;
 mod faults;
 mod findings;
@@ -400,6 +401,7 @@ impl<'a> CallScope<'a> {
             scope: self,
             retries_reads: self.retries_reads,
             basic_this_call: false,
+            fallback: None,
             was_session_refused: false,
             has_logged_in: false,
             if_match: None,

@@ -50,7 +50,7 @@ const EVICTION_STEPS: usize = 256;
 pub(super) enum LoginMethod {
     /// Not tried yet.
     Unknown,
-    /// A session has worked with this BMC, so baton no longer falls back to basic authentication.
+    /// A session has worked with this BMC, so each call tries a session first.
     Session,
     /// The BMC has refused to open a session, or does not support sessions. Basic authentication
     /// works or is being tried.

@@ -1,13 +1,15 @@
 //! Logging in and out. Source: DSP0266 §Sessions.
 //!
 //! The authentication methods are tried in the same order as in Ironic (`redfish_auth_type`) and
-//! sushy (`auth.py`). `auto` tries a Redfish session first, and then basic authentication. After a
-//! session has worked with a BMC, basic authentication is never tried again.
+//! sushy (`auth.py`). `auto` tries a Redfish session first, and then basic authentication. Unlike
+//! sushy, it also does so after a session has worked, unless the BMC refuses the password
+//! (`fallback`).
 
 use super::Counters;
 use super::conversation::{Conversation, Credentials};
 use super::decode;
 use super::exchange::{HttpResponse, X_AUTH_TOKEN};
+use super::fallback::LoginFailure;
 use super::pool::RepeatSafety;
 use super::pool::{LoginMethod, RedfishSession};
 use crate::vendor::Vendor;
@@ -16,7 +18,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use baton_model::driver::redfish::RedfishAuth;
 use baton_model::machine::BmcError;
 use bytes::Bytes;
-use hyper::header::{AUTHORIZATION, HeaderValue, LOCATION};
+use hyper::header::{AUTHORIZATION, HeaderValue, LOCATION, RETRY_AFTER};
 use hyper::{Method, StatusCode, Uri};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -86,8 +88,9 @@ impl Conversation<'_> {
     /// Opens a session. If that fails and the authentication type is `auto`, some failures lead to
     /// basic authentication instead of an error.
     async fn log_in(&mut self) -> Result<(), BmcError> {
+        let prefers_session = self.link.login == LoginMethod::Session;
         let may_fall_back =
-            self.auth() == RedfishAuth::Auto && self.link.login != LoginMethod::Session;
+            self.auth() == RedfishAuth::Auto && !(prefers_session && self.is_read_only());
         let history = &self.shared.login_history;
         let may_need_basic =
             history.with(self.target, |account| account.may_need_basic(self.target));
@@ -101,7 +104,8 @@ impl Conversation<'_> {
             self.link.login = LoginMethod::Basic;
             return Ok(());
         }
-        let may_need_basic = may_need_basic && !self.is_read_only();
+        let may_need_basic = may_need_basic && !prefers_session && !self.is_read_only();
+        self.check_login_pause()?;
         let body = serde_json::json!({
             "UserName": self.target.username.as_deref().unwrap_or_default(),
             "Password": self.target.password.expose(),
@@ -130,32 +134,39 @@ impl Conversation<'_> {
                 Counters::add(&self.shared.counters.logins);
                 let session = Arc::new(session);
                 history.with(self.target, |account| {
-                    (account.has_had_session, account.session) = (true, Arc::downgrade(&session));
+                    account.record_session(self.target, &session);
                 });
                 self.use_session(session);
                 (self.is_authenticated, self.has_logged_in) = (true, true);
                 Ok(())
             }
-            // The BMC is busy. Fall back to basic authentication only if the BMC is busy because
-            // all its sessions are in use. If it is busy for another reason, do not add to its load
-            // with another request.
-            Err(BmcError::Busy { .. }) if may_fall_back && is_out_of_sessions(&response) => {
-                self.basic_this_call = true;
-                Ok(())
+            Err(full @ BmcError::Busy { .. }) if may_fall_back && is_out_of_sessions(&response) => {
+                self.fall_back(LoginFailure::SessionsFull, full)
             }
-            Err(busy @ BmcError::Busy { .. }) => Err(busy),
+            // A BMC that asks for a pause, or delays logins, gets no further request.
+            Err(busy @ BmcError::Busy { retry_after, .. })
+                if retry_after.is_some()
+                    || response.headers.contains_key(RETRY_AFTER)
+                    || self.is_read_only() =>
+            {
+                Err(busy)
+            }
+            Err(busy @ BmcError::Busy { .. }) if may_fall_back => {
+                self.fall_back(LoginFailure::Busy, busy)
+            }
             // Trying basic authentication would be a second failed login, and BMCs lock accounts
             // after three.
             Err(refused @ BmcError::Refused { .. }) if !may_need_basic => Err(refused),
+            // A server error may be temporary, and so is the failure of a session service that has
+            // worked. Any other failure is taken as permanent.
+            Err(error)
+                if may_fall_back && (response.status.is_server_error() || prefers_session) =>
+            {
+                self.fall_back(LoginFailure::Other, error)
+            }
             Err(error) if may_fall_back => {
                 self.was_session_refused = matches!(error, BmcError::Refused { .. });
-                // A server error may be temporary, so fall back for this call only. Any other
-                // failure is taken as permanent.
-                if response.status.is_server_error() {
-                    self.basic_this_call = true;
-                } else {
-                    self.link.login = LoginMethod::Basic;
-                }
+                self.link.login = LoginMethod::Basic;
                 Ok(())
             }
             Err(error) => Err(error),

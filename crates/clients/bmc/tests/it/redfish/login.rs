@@ -328,7 +328,7 @@ async fn session_only_says_what_to_change_where_there_are_no_sessions() {
 }
 
 #[tokio::test]
-async fn once_a_session_worked_basic_is_never_tried() {
+async fn once_a_session_has_worked_a_refused_password_costs_one_login() {
     let bmc = FakeBmc::new();
     let server = Server::plain(bmc.handler()).await;
     let (client, target) = (client(), target(&server.origin, json!({})));

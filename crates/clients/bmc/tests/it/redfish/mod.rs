@@ -12,6 +12,7 @@ mod conformance;
 mod event_log;
 mod events;
 mod fake;
+mod fallback;
 mod faults;
 mod firmware;
 mod jobs;
