@@ -8,7 +8,7 @@ use super::conversation::Conversation;
 use super::decode;
 use baton_model::json::Json;
 use baton_model::machine::{BmcError, Findings};
-use baton_model::node::bios::as_text;
+use baton_model::node::bios::{PENDING, as_text};
 use serde_json::{Map, Value, json};
 
 /// Maximum number of BIOS settings that are kept. The largest BIOS we know of has about 1200.
@@ -22,14 +22,42 @@ const TEXT_BYTES_MAX: usize = 16 << 10;
 /// database, and this value is half of the maximum size of an object there.
 const ALL_BYTES_MAX: usize = 128 << 10;
 
+/// Maximum length of a pending value that is kept. Even if all settings have one, they then fit
+/// into the other half of the object.
+const PENDING_BYTES_MAX: usize = 32;
+
+fn text_of(attribute: &Value) -> Option<Value> {
+    // On HPE Cray EX, each setting is a JSON object with the value in `current_value`.
+    as_text(attribute.get("current_value").unwrap_or(attribute))
+}
+
+fn is_reset_pending(bios: &Value) -> bool {
+    bios["ResetBiosToDefaultsPending"] == true
+}
+
+/// Describes the value that a setting gets at the next boot, if it is not the `current` one. HPE
+/// and Lenovo list all settings as pending, and a password reads as null.
+fn pending_text(current: &Value, pending: &Value) -> Option<String> {
+    let current = current.as_str()?;
+    let pending = text_of(pending)?;
+    let pending = pending.as_str()?;
+    let is_flag = matches!(current, "True" | "False");
+    if pending == current || is_flag && pending.eq_ignore_ascii_case(current) {
+        return None;
+    }
+    let is_short = pending.len() <= PENDING_BYTES_MAX && !pending.contains(char::is_control);
+    Some(if is_short { pending } else { "another value" }.to_owned())
+}
+
 /// The settings in a Bios resource, each as `{"value": text}`: Ironic keeps every value as text.
-fn settings(bios: &Value) -> Option<Json> {
+/// A setting that the next boot may change also has `"pending"`. `next` is the settings resource
+/// (DSP0266 §Settings resource), or null.
+fn settings(bios: &Value, next: &Value) -> Option<Json> {
     let attributes = bios.get("Attributes")?.as_object()?;
     let mut room = ALL_BYTES_MAX;
     let mut all = Map::new();
     for (name, value) in attributes.iter().take(SETTINGS_MAX) {
-        // On HPE Cray EX, each setting is a JSON object with the value in `current_value`.
-        let Some(text) = as_text(value.get("current_value").unwrap_or(value)) else {
+        let Some(text) = text_of(value) else {
             continue;
         };
         let bytes = name.len() + text.as_str().map_or(0, str::len);
@@ -39,7 +67,16 @@ fn settings(bios: &Value) -> Option<Json> {
             continue;
         }
         room -= taken;
-        all.insert(name.clone(), json!({ "value": text }));
+        let pending = if is_reset_pending(bios) {
+            Some("factory default".to_owned())
+        } else {
+            pending_text(&text, &next["Attributes"][name])
+        };
+        let mut row = json!({ "value": text });
+        if let Some(pending) = pending {
+            row[PENDING] = pending.into();
+        }
+        all.insert(name.clone(), row);
     }
     Some(Json::from_map(&all))
 }
@@ -49,11 +86,17 @@ impl Conversation<'_> {
     pub(super) async fn read_findings(&mut self) -> Result<Findings, BmcError> {
         let system = self.read_system().await?;
         let bios = self.linked(&system, "/Bios").await?;
-        let pending = bios
-            .as_ref()
-            .and_then(|bios| bios.get("ResetBiosToDefaultsPending"));
-        let reset_pending = pending == Some(&Value::Bool(true));
-        let bios = bios.as_ref().and_then(settings);
+        let bios = bios.unwrap_or_default();
+        let next = match self
+            .linked(&bios, "/@Redfish.Settings/SettingsObject")
+            .await
+        {
+            // A broken settings resource must not hide the versions and the current settings.
+            Err(BmcError::Garbled { .. }) => None,
+            next => next?,
+        };
+        let reset_pending = is_reset_pending(&bios);
+        let bios = settings(&bios, &next.unwrap_or_default());
         let mut components = Map::new();
         let mut add = |name: &str, version: Option<Box<str>>| {
             if let Some(version) = version {
@@ -82,7 +125,7 @@ mod tests {
             "BootMode": "Uefi", "Cores": 8, "Virtualization": true, "AssetTag": null, "Odd": [1],
             "Long": "x".repeat(TEXT_BYTES_MAX + 1),
         }});
-        let kept = settings(&bios).expect("settings").to_map();
+        let kept = settings(&bios, &Value::Null).expect("settings").to_map();
         let kept = Value::Object(kept);
         assert_eq!(
             kept,
@@ -91,7 +134,28 @@ mod tests {
                 "Virtualization": {"value": "True"},
             })
         );
-        assert_eq!(settings(&json!({})), None);
+        assert_eq!(settings(&json!({}), &Value::Null), None);
+    }
+
+    #[test]
+    fn only_a_different_value_is_pending() {
+        let bios = json!({"Attributes": {
+            "Same": "a", "Flag": true, "Number": 8, "Unlisted": "a", "Hidden": "a", "Password": null,
+            "Changed": "a", "Long": "a",
+        }});
+        let next = json!({"Attributes": {
+            "Same": "a", "Flag": "true", "Number": "8", "Hidden": null, "Password": "secret",
+            "Changed": "b", "Long": "x".repeat(PENDING_BYTES_MAX + 1),
+        }});
+        let kept = settings(&bios, &next).expect("settings").to_map();
+        let pending: Map<String, Value> = kept
+            .into_iter()
+            .filter_map(|(name, row)| Some((name, row.get(PENDING)?.clone())))
+            .collect();
+        assert_eq!(
+            Value::Object(pending),
+            json!({"Changed": "b", "Long": "another value"})
+        );
     }
 
     #[test]
@@ -99,7 +163,17 @@ mod tests {
         let many: Map<String, Value> = (0..SETTINGS_MAX * 2)
             .map(|n| (format!("{n:0>200}"), json!("y".repeat(n % 2000))))
             .collect();
-        let kept = settings(&json!({ "Attributes": many })).expect("settings");
-        assert!(kept.len() <= baton_model::object::BODY_BYTES_MAX);
+        let short: Map<String, Value> = (0..SETTINGS_MAX * 2)
+            .map(|n| (format!("{n:0>32}"), json!("y")))
+            .collect();
+        for attributes in [many, short] {
+            let pending = |name: &String| (name.clone(), json!("z".repeat(PENDING_BYTES_MAX)));
+            let next: Map<String, Value> = attributes.keys().map(pending).collect();
+            let kept = settings(
+                &json!({"Attributes": attributes}),
+                &json!({"Attributes": next}),
+            );
+            assert!(kept.expect("settings").len() <= baton_model::object::BODY_BYTES_MAX);
+        }
     }
 }

@@ -10,6 +10,10 @@ use crate::object::Kind;
 use crate::state::ClusterState;
 use serde_json::Value;
 
+/// The field beside `value` that describes what a setting becomes at the next boot, if that may be
+/// another value. Such a setting matches no wanted value.
+pub const PENDING: &str = "pending";
+
 /// Converts the value of a BIOS setting to the text that is stored; `None` for an array or object.
 #[must_use]
 pub fn as_text(value: &Value) -> Option<Value> {

@@ -165,10 +165,13 @@ impl Bios {
             }
         }
         self.version = self.version.wrapping_add(1);
-        self.pending = Some(Box::new((
-            Pending::Change(new.clone()),
-            core.machine.starts(),
-        )));
+        // A `PATCH` leaves the other properties as they are (DSP0266 §PATCH).
+        let mut all = match self.pending.take().map(|pending| pending.0) {
+            Some(Pending::Change(earlier)) => earlier,
+            Some(Pending::Reset) | None => Map::new(),
+        };
+        all.extend(new.clone());
+        self.pending = Some(Box::new((Pending::Change(all), core.machine.starts())));
         RedfishResponse::empty(204)
     }
 }

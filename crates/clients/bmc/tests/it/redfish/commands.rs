@@ -75,13 +75,21 @@ async fn bios_settings_change_with_the_next_start_and_go_back_to_the_factorys() 
             "Enabled",
             "nothing has started"
         );
+        let pending = async |name: &str| {
+            let bios = world.findings(machine).await.bios.expect("it has a BIOS");
+            bios.to_map()[name]["pending"].clone()
+        };
+        assert_eq!(pending("BootRetry").await, "Disabled");
+        assert_eq!(pending("AssetTag").await, Value::Null);
         world.start_machine(machine).await;
+        assert_eq!(pending("BootRetry").await, Value::Null);
         assert_eq!(world.setting(machine, "ProcVirtualization").await, "False");
         assert_eq!(world.setting(machine, "NumaNodesPerSocket").await, "4");
         assert_eq!(world.setting(machine, "BootRetry").await, "Disabled");
 
         assert_eq!(world.send(machine, BmcCommand::ResetBios).await, Ok(()));
         assert!(world.findings(machine).await.reset_pending);
+        assert_eq!(pending("BootRetry").await, "factory default");
         world.start_machine(machine).await;
         assert!(!world.findings(machine).await.reset_pending);
         assert_eq!(world.setting(machine, "ProcVirtualization").await, "True");

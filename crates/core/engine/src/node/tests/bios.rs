@@ -129,6 +129,23 @@ fn settings_that_are_there_already_restart_nothing() {
 }
 
 #[test]
+fn a_right_setting_is_sent_again_while_another_value_is_pending() {
+    for (changing, is_sent) in [("Virtualization", true), ("Other", false)] {
+        let mut world = World::new(redfish);
+        let mut bios = json!({"Virtualization": {"value": "True"}, "Other": {"value": "True"}});
+        bios[changing]["pending"] = "False".into();
+        world.findings.bios = bios.as_object().map(Json::from_map);
+        world.findings_later = Some((Mono(60_000), findings("True")));
+        world.verb(Verb::Clean, apply_steps()).unwrap();
+        world.advance(Duration::from_secs(30));
+        assert_eq!(world.commands().contains(&apply()), is_sent);
+        assert_eq!(world.state() == ProvisionState::Cleaning, is_sent);
+        world.advance(Duration::from_secs(60));
+        assert_eq!(world.state(), ProvisionState::Manageable);
+    }
+}
+
+#[test]
 fn settings_that_are_not_applied_fail_the_step_and_are_named() {
     let mut world = World::new(redfish);
     world.findings = findings("False");

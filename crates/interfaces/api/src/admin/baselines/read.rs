@@ -8,6 +8,7 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use baton_model::hardware::{BiosInterface, FirmwareInterface};
 use baton_model::machine::{Call, CallResponse, Findings};
+use baton_model::node::bios::PENDING;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::{Kind, Object};
 use baton_model::port::node::{NodeRequest, NodeResponse};
@@ -38,10 +39,10 @@ fn is_recorded(admin: &Admin, node: &NodeRecord, found: &Findings) -> bool {
         let kept = recorded(admin, node, kind)
             .and_then(|kept| Some(kept.load_body().ok()?.to_map()))
             .unwrap_or_default();
-        found
-            .to_map()
-            .iter()
-            .all(|(name, row)| kept.get(name).is_some_and(|kept| kept[field] == row[field]))
+        found.to_map().iter().all(|(name, row)| {
+            kept.get(name)
+                .is_some_and(|kept| kept[field] == row[field] && kept[PENDING] == row[PENDING])
+        })
     })
 }
 

@@ -2,7 +2,7 @@
 //! requires, and the lookup of a machine's actual values.
 
 use baton_model::mask::is_secret_key;
-use baton_model::node::bios::as_text;
+use baton_model::node::bios::{PENDING, as_text};
 use baton_model::node::steps::is_for_children;
 use serde_json::{Deserializer, Value};
 use std::collections::{BTreeMap, BTreeSet};
@@ -90,6 +90,8 @@ impl BaselineValue {
     /// Returns the actual value in a node's table. The tables of 10,000 servers are 400 MB of
     /// compact JSON, so only this value's row is parsed. The search for the row begins near the
     /// offset at which the row was found in the previous node's table.
+    ///
+    /// The text also names a different value that waits for the next boot, and so does not match.
     pub(super) fn found_in(&mut self, table: &str) -> Option<String> {
         let search = |start: usize| {
             let rest = table.get(start..).filter(|rest| rest.contains(&self.key))?;
@@ -100,11 +102,16 @@ impl BaselineValue {
         self.offset = search(self.offset.saturating_sub(NEAR)).or_else(|| search(0))?;
         let row = Deserializer::from_str(&table[self.offset + self.key.len() - 1..]);
         let row: Value = row.into_iter().next()?.ok()?;
-        text(row.get(if self.is_firmware {
+        let field = if self.is_firmware {
             "current_version"
         } else {
             "value"
-        })?)
+        };
+        let current = text(row.get(field)?)?;
+        Some(match row[PENDING].as_str() {
+            Some(pending) => format!("{current} (pending: {pending})"),
+            None => current,
+        })
     }
 
     /// Whether `found` is the required value. Booleans are compared case-insensitively, as the step
@@ -122,6 +129,27 @@ mod tests {
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;
     use serde_json::json;
+
+    #[test]
+    fn a_setting_matches_only_while_no_other_value_is_pending() {
+        let settings = json!([{"name": "A", "value": "On"}]);
+        let step = json!({"interface": "bios", "step": "apply_configuration", "args": {"settings": settings}});
+        let (mut all, _) = BaselineValue::all(&json!(true), &[step]).expect("a baseline");
+        for (table, shown) in [
+            (
+                json!({"A": {"value": "On"}, "B": {"value": "On", "pending": "Off"}}),
+                "On",
+            ),
+            (
+                json!({"A": {"value": "On", "pending": "Off"}}),
+                "On (pending: Off)",
+            ),
+        ] {
+            let found = all[0].found_in(&table.to_string()).expect("a row");
+            assert_eq!(found, shown);
+            assert_eq!(all[0].matches(&found), shown == "On");
+        }
+    }
 
     proptest! {
         #![proptest_config(ProptestConfig { cases: 100, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]

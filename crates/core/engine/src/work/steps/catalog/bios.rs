@@ -9,7 +9,7 @@ use crate::work::steps::step::{Outcome, Step, StepRequest, StepResult, StepRun, 
 use crate::work::{Action, ActionResponse, Next, shutdown};
 use baton_model::json::Json;
 use baton_model::machine::{BmcCommand, Call, CallResponse};
-use baton_model::node::bios::{as_text, findings};
+use baton_model::node::bios::{PENDING, as_text, findings};
 use baton_model::node::power::{PowerRequest, PowerState};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
@@ -128,7 +128,7 @@ pub(super) fn parse_args(step: &Value) -> Result<Map<String, Value>, &'static st
     Ok(wanted)
 }
 
-/// Describes each wanted setting that the machine does not have, with its actual value.
+/// Describes each wanted setting that the machine does not have, or loses at its next boot.
 fn unapplied(wanted: &Map<String, Value>, known: Option<&Json>) -> Vec<String> {
     let known = known.map(Json::to_map).unwrap_or_default();
     wanted
@@ -143,7 +143,12 @@ fn unapplied(wanted: &Map<String, Value>, known: Option<&Json>) -> Vec<String> {
                 (has, wants) => has == wants.as_ref(),
             };
             let shown = has.map_or_else(|| "not there".to_owned(), Value::to_string);
-            (!same).then(|| format!("{name} is {shown}"))
+            match known.get(name).and_then(|setting| setting.get(PENDING)) {
+                Some(pending) if same => {
+                    Some(format!("{name} is {shown}, but {pending} is pending"))
+                }
+                _ => (!same).then(|| format!("{name} is {shown}")),
+            }
         })
         .collect()
 }
