@@ -125,6 +125,7 @@ impl Machine {
             }
             ProvisionCall::PrepareImage
             | ProvisionCall::PrepareLive { .. }
+            | ProvisionCall::PrepareMedium(_)
             | ProvisionCall::PrepareRamdisk
             | ProvisionCall::FindVif(_)
             | ProvisionCall::CallWeb(_) => {}

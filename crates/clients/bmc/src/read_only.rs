@@ -47,6 +47,7 @@ const fn is_read(call: &Call) -> bool {
         | Call::ReadTask(_)
         | Call::ReadTasks
         | Call::ReadStorage
+        | Call::ReadHttpBoot
         | Call::ReadMedia => true,
         Call::WatchEvents(request) => request.destination.is_none(),
         Call::Send { .. } | Call::PrepareJob(_) | Call::EndSession(_) | Call::Provision(_) => false,

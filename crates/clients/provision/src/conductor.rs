@@ -16,6 +16,7 @@ mod first_boot;
 mod image_check;
 mod live;
 mod lock;
+mod medium;
 mod networks;
 mod ramdisks;
 mod read_only;
@@ -371,6 +372,7 @@ impl Inner {
                 let source = self.prepare_live(node, is_served).await?;
                 Ok(CallResponse::LiveSource(Box::new(source)))
             }
+            ProvisionCall::PrepareMedium(former) => self.prepare_medium(node, former).await,
             ProvisionCall::PrepareRamdisk => {
                 if is_found_by_bmc(&self.records.state.read(), node) {
                     let is_arm = ramdisks::cpu_arch(node).as_deref() == Some(architecture::ARM64);
@@ -471,8 +473,7 @@ impl Inner {
             Some(source) => source,
         };
         if is_served {
-            let (token, source) = (String::new(), source.clone());
-            let served = baton_model::node::live::Served { token, source };
+            let served = baton_model::node::live::Served::new(String::new(), source.clone());
             let attempt = live::attempt(node, served, &self.records.options.append);
             self.prepare_boot(node, attempt).await?;
         } else {

@@ -110,6 +110,15 @@ impl Conversation<'_> {
         Ok(state)
     }
 
+    /// Reads the boot override, and the URL for UEFI HTTP boot.
+    pub(super) async fn read_http_boot(
+        &mut self,
+    ) -> Result<(BootState, Option<Box<str>>), BmcError> {
+        let overrides = self.read_overrides().await?;
+        let url = overrides.http_uri().and_then(Value::as_str);
+        Ok((state_of(&overrides), url.map(Box::from)))
+    }
+
     /// Sets the boot device.
     pub(super) async fn boot_from(&mut self, order: BootOrder) -> Result<(), BmcError> {
         let overrides = self.read_overrides().await?;

@@ -94,6 +94,7 @@ impl Conversation<'_> {
                 Ok(CallResponse::Faults(found))
             }
             Call::ReadBoot => self.read_boot().await.map(CallResponse::Boot),
+            Call::ReadHttpBoot => self.read_http_boot().await.map(CallResponse::HttpBoot),
             Call::ReadFirmware => self.read_findings().await.map(CallResponse::Firmware),
             Call::ReadBiosRegistry => Box::pin(self.read_bios_registry()).await,
             Call::ReadInventory => {

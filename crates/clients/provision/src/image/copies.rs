@@ -80,6 +80,26 @@ impl Peers {
         timeout(OPTIONAL_TIMEOUT, url).await.ok()?
     }
 
+    /// Returns the base URLs at which the other running conductors serve files.
+    pub(crate) async fn files_urls(&self) -> Vec<Box<str>> {
+        let running: Vec<ConductorId> = {
+            let state = self.state.read();
+            let all = state.conductors().iter();
+            all.filter(|(id, conductor)| {
+                **id != self.me && conductor.status != ConductorStatus::Down
+            })
+            .map(|(id, _)| *id)
+            .collect()
+        };
+        let urls = running.into_iter().map(|peer| async move {
+            match self.try_request(peer, FileRequest::FilesUrl).await? {
+                FileResponse::FilesUrl(url) => Some(url),
+                _ => None,
+            }
+        });
+        join_all(urls).await.into_iter().flatten().collect()
+    }
+
     /// Asks all running conductors for the first of these files that they have or make.
     async fn offers(&self, keys: &[&str], source: &str) -> Vec<Offer> {
         let running: Vec<_> = {

@@ -49,6 +49,7 @@ pub(super) fn check(node: &NodeRecord, call: &Call) -> Result<(), Refused> {
         | Call::ReadFaults
         | Call::ReadLeaks
         | Call::ReadDetectors(_)
+        | Call::ReadHttpBoot
         | Call::ReadSensors(_)
         | Call::ReadLog(_)
         | Call::Send { .. }

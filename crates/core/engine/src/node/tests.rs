@@ -26,6 +26,7 @@ mod identity;
 mod inspection;
 mod job_lists;
 mod jobs;
+mod live_medium;
 mod offers;
 mod old_work;
 mod passing_faults;
@@ -502,6 +503,7 @@ impl World {
                 self.task_reads += 1;
                 Ok(CallResponse::Tasks(self.listed_tasks.clone()))
             }
+            Call::ReadMedia | Call::ReadHttpBoot => Ok(self.boot_medium(call)),
             Call::PrepareJob(_) => Ok(CallResponse::Done),
             _ if call.reads_faults() => self.hardware.faults(call),
             Call::ReadSystemUuid => Ok(CallResponse::SystemUuid(self.hardware.uuid)),

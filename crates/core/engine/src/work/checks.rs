@@ -5,10 +5,11 @@
 //! Evidence forbids a command, and missing evidence does not. A reboot is judged before its
 //! power-off.
 
+use super::medium::{self, Replacement};
 use super::{Contact, safety};
 use crate::interface::Context;
 use baton_model::hardware::PowerDriver;
-use baton_model::machine::{BmcCommand, Call, PowerAction};
+use baton_model::machine::{BmcCommand, Call, PowerAction, ProvisionCall};
 use baton_model::node::power::{Caller, PowerCause, PowerState};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::verdict::Initiator;
@@ -23,6 +24,9 @@ const FAULTS_LIMIT: Duration = Duration::from_secs(5);
 /// requests to a BMC of 1 s.
 const REBOOT_UPDATES_LIMIT: Duration = Duration::from_secs(8);
 
+/// For the virtual drives, of which a BMC has up to ten: twenty requests to a BMC of 1 s.
+const MEDIUM_LIMIT: Duration = Duration::from_secs(20);
+
 /// For a check without a budget: about a hundred requests to a BMC of 1 s.
 const LONG_LIMIT: Duration = Duration::from_secs(110);
 
@@ -33,6 +37,10 @@ pub(super) enum Check {
     Leaks,
     /// Sensors of heat, fans and supplies.
     Faults,
+    /// The URL from which a live instance boots.
+    Medium,
+    /// Whether the conductor with that URL is running, or else this one has the files.
+    MediumFiles,
     /// Firmware updates that the BMC runs.
     Updates,
     /// An announced job counts as sent after a takeover, so the reads that it needs come first.
@@ -48,6 +56,8 @@ pub(super) enum OnFailure {
     RetryThenProceed,
     /// The check is retried like a command, and then the work fails.
     RetryThenFail,
+    /// The work fails.
+    Fail,
 }
 
 #[derive(Clone, Debug)]
@@ -72,21 +82,26 @@ pub(super) struct Situation<'a> {
     pub(super) is_urgent: bool,
     /// Whether the conductor has stalled since the BMC has listed its tasks.
     pub(super) has_stalled: bool,
+    /// Whether the work changes the boot medium after this command.
+    pub(super) changes_medium: bool,
+    pub(super) replacement: Option<&'a Replacement>,
 }
 
 impl Check {
     /// In the order in which they are made. The tasks come late, because their result lasts least.
-    pub(super) const ALL: [Self; 5] = [
+    pub(super) const ALL: [Self; 7] = [
         Self::Session,
         Self::Leaks,
         Self::Faults,
+        Self::Medium,
+        Self::MediumFiles,
         Self::Updates,
         Self::Job,
     ];
 
     /// Returns the row, if the check applies.
     pub(super) fn row(self, case: Situation<'_>) -> Option<Row> {
-        use OnFailure::{Proceed, RetryThenFail, RetryThenProceed};
+        use OnFailure::{Fail, Proceed, RetryThenFail, RetryThenProceed};
         let (node, detectors) = (case.node, &case.contact.detectors);
         let is_by_sync = Initiator::of_lock(node) == Initiator::PowerSync;
         let (call, limit, on_failure) = match (self, case.command) {
@@ -102,6 +117,13 @@ impl Check {
             }
             (Self::Faults, _) if case.looks_for_faults() => {
                 (Call::ReadFaults, Some(FAULTS_LIMIT), Proceed)
+            }
+            (Self::Medium, _) if case.may_boot_present_medium() => {
+                (medium::read_call(node)?, Some(MEDIUM_LIMIT), Proceed)
+            }
+            (Self::MediumFiles, _) if !case.is_urgent => {
+                let prepare = ProvisionCall::PrepareMedium(case.replacement?.former.clone());
+                (Call::Provision(prepare), Some(LONG_LIMIT), Fail)
             }
             (Self::Updates, _) if case.awaits_updates() && case.ends_reboot() => {
                 (Call::ReadTasks, Some(REBOOT_UPDATES_LIMIT), Proceed)
@@ -126,7 +148,8 @@ impl Check {
             Self::Leaks => Some("a leak"),
             Self::Faults => Some("hardware faults"),
             Self::Updates => Some("firmware updates"),
-            Self::Session | Self::Job => None,
+            Self::Medium => Some("an outdated boot medium"),
+            Self::Session | Self::MediumFiles | Self::Job => None,
         }
     }
 }
@@ -190,6 +213,11 @@ impl Situation<'_> {
             && may_have_detectors
             && Initiator::of_lock(node) != Initiator::Operator
             && safety::checks_leaks(node, context)
+    }
+
+    /// The start of a reboot is checked again, because another conductor may have begun the reboot.
+    fn may_boot_present_medium(self) -> bool {
+        (self.command.is_start() || self.begins_reboot()) && !self.changes_medium && !self.is_urgent
     }
 
     fn looks_for_faults(self) -> bool {

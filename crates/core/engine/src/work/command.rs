@@ -1,7 +1,7 @@
 //! The kind of work (operation under the node's lock) that sends a single BMC command other than a
 //! power change: boot settings, a diagnostic interrupt, or a method of a vendor interface.
 
-use super::{Action, CommandFailure, LockEntry, Next, NodeView, Rules, WorkKind};
+use super::{Action, CommandFailure, LockEntry, Next, NodeView, Rules, WorkKind, medium};
 use crate::interface::CallError;
 use baton_model::command::NodeChange;
 use baton_model::hardware::{ManagementInterface, PowerDriver, VendorInterface};
@@ -135,6 +135,7 @@ impl WorkKind for OneCommand {
                 secure_boot: Some(*on),
                 ..BootState::default()
             }),
+            BmcCommand::EjectMedia(_) => medium::record_replacing(view.node, false),
             _ => None,
         };
         Next::Done(change.into_iter().collect())

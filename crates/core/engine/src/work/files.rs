@@ -7,6 +7,9 @@ use baton_model::node::ramdisk::{Ramdisk, boots_iso, external_url, operator_iso_
 use baton_model::url::is_web_url;
 use serde_json::{Map, Value};
 
+/// The file name of the medium of a live instance.
+pub(super) const LIVE_ISO: &str = "live.iso";
+
 /// Returns the URL of a file that conductors serve to the node's BMC.
 pub(super) fn url_for_bmc(view: NodeView<'_>, token: &str, name: &str) -> Result<String, String> {
     let (node, settings) = (view.node, view.context.settings);
@@ -81,7 +84,7 @@ pub(super) fn record_live(
 /// Returns the URL of the ISO image from which a live instance runs.
 pub(super) fn instance_medium(view: NodeView<'_>) -> Result<String, String> {
     if let Some(served) = Served::of(view.node) {
-        return url_for_bmc(view, &served.token, "live.iso");
+        return url_for_bmc(view, &served.token, LIVE_ISO);
     }
     let source = Source::of(view.node);
     let url = source.as_ref().and_then(Source::direct_url);

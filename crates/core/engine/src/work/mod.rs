@@ -25,6 +25,7 @@ pub mod early_end;
 mod files;
 mod flow;
 mod inspect;
+mod medium;
 mod password;
 mod plan;
 mod power;

@@ -89,6 +89,9 @@ pub enum Call {
     /// Reads these leak detectors, and searches only if one of them has gone.
     #[serde(serialize_with = "Since::<7>::variant")]
     ReadDetectors(Box<super::LeakDetectors>),
+    /// Reads the boot override, and the URL for UEFI HTTP boot.
+    #[serde(serialize_with = "Since::<9>::unit_variant")]
+    ReadHttpBoot,
 }
 
 impl Call {
@@ -98,7 +101,7 @@ impl Call {
         match self {
             Self::ReadPower | Self::LogIn => "power status",
             Self::Identify | Self::ReadSystemUuid => "identify",
-            Self::ReadBoot => "get boot device",
+            Self::ReadBoot | Self::ReadHttpBoot => "get boot device",
             Self::ReadFirmware | Self::ReadFirmwareInventory => "get firmware",
             Self::ReadBiosRegistry => "get BIOS registry",
             Self::ReadInventory => "inspect",
@@ -176,6 +179,7 @@ impl Call {
             | Self::ReadDetectors(_)
             | Self::ReadStorage
             | Self::ReadMedia
+            | Self::ReadHttpBoot
             | Self::ReadResource(_)
             | Self::ReadSensors(_)
             | Self::ReadLog(_)

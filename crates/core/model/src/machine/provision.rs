@@ -23,6 +23,9 @@ pub enum ProvisionCall {
         /// Whether conductors are going to serve the files.
         is_served: bool,
     },
+    /// Fetch the files of the running live instance, unless another conductor serves them at this
+    /// base URL.
+    PrepareMedium(Option<Box<str>>),
     /// Fetch the files with the deploy agent, before the machine is stopped to boot them.
     PrepareRamdisk,
     /// Connect the machine to other networks, and to the volumes of its instance.
@@ -42,7 +45,9 @@ impl ProvisionCall {
     pub const fn operation(&self) -> &'static str {
         match self {
             Self::Agent(call) => call.operation(),
-            Self::PrepareImage | Self::PrepareLive { .. } => "prepare image",
+            Self::PrepareImage | Self::PrepareLive { .. } | Self::PrepareMedium(_) => {
+                "prepare image"
+            }
             Self::PrepareRamdisk => "prepare ramdisk",
             Self::Connect(_) => "connect to networks",
             Self::FindVif(_) => "look up a VIF",

@@ -116,6 +116,12 @@ pub enum CallResponse {
     /// error. It stays on this conductor.
     #[serde(serialize_with = "Since::<9>::variant")]
     StepFailed(Box<str>),
+    /// Response to `ReadHttpBoot`: the override, and the URL if the BMC has one.
+    #[serde(serialize_with = "Since::<9>::variant")]
+    HttpBoot((BootState, Option<Box<str>>)),
+    /// Response to `PrepareMedium`: nothing was prepared, because the other conductor is running.
+    #[serde(serialize_with = "Since::<9>::unit_variant")]
+    ServedByPeer,
 }
 
 impl CallResponse {

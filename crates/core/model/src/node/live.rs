@@ -9,7 +9,7 @@ use super::record::NodeRecord;
 use crate::authority::authors;
 use crate::hardware::DeployInterface;
 use crate::ids::glance_id;
-use crate::url::{is_file_url, is_web_url};
+use crate::url::{Url, is_file_url, is_web_url};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::fmt;
@@ -145,9 +145,35 @@ pub struct Served {
     pub token: String,
     /// The files, as `instance_info` named them at the deployment or adoption.
     pub source: Source,
+    /// Whether a conductor has begun to replace the virtual CD. An empty drive then does not mean
+    /// that a user has ejected it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_being_replaced: bool,
+}
+
+/// Whether two URLs name the same host and port, which a BMC can spell in its own way.
+#[must_use]
+pub fn is_same_server(first: &str, second: &str) -> bool {
+    let first = Url::split(first);
+    let second = Url::split(second);
+    first
+        .host_and_port()
+        .0
+        .eq_ignore_ascii_case(second.host_and_port().0)
+        && first.web_port() == second.web_port()
 }
 
 impl Served {
+    /// Describes files whose medium is not being replaced.
+    #[must_use]
+    pub const fn new(token: String, source: Source) -> Self {
+        Self {
+            token,
+            source,
+            is_being_replaced: false,
+        }
+    }
+
     /// Returns `None` if conductors serve no files for the node's instance.
     #[must_use]
     pub fn of(node: &NodeRecord) -> Option<Self> {
@@ -160,8 +186,12 @@ impl Served {
     /// Stores in `info`, a `driver_internal_info`, that conductors serve `source` under a new
     /// token.
     pub fn begin(info: &mut Map<String, Value>, source: Source, randomness: &Randomness) {
-        let token = secret(&randomness[..2]);
-        info.insert(KEY.to_owned(), json!(Self { token, source }));
+        Self::new(secret(&randomness[..2]), source).store(info);
+    }
+
+    /// Stores this value in `info`, a `driver_internal_info`.
+    pub fn store(&self, info: &mut Map<String, Value>) {
+        info.insert(KEY.to_owned(), json!(self));
     }
 
     /// Makes the URLs of the instance's files invalid.

@@ -75,6 +75,7 @@ impl IpmiClient {
             | Call::ReadTasks
             | Call::PrepareJob(_)
             | Call::ReadStorage
+            | Call::ReadHttpBoot
             | Call::ReadMedia
             | Call::ReadResource(_) => Err(errors.unsupported("IPMI does not tell")),
             Call::Send {

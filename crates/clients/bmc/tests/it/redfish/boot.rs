@@ -286,3 +286,16 @@ async fn http_boot_is_refused_where_the_bmc_might_ignore_the_address() {
         assert_eq!(versions(&changes).is_empty(), !works);
     }
 }
+
+#[tokio::test]
+async fn the_url_for_http_boot_is_read() {
+    let settings = json!({"BootSourceOverrideTarget": "UefiHttp", "HttpBootUri": "http://h/a.iso"});
+    let (server, _) = with_patch_handler("", settings, |_| http_response(204, &[], "")).await;
+    let target = target(&server.origin, json!({}));
+    let read = client().call_once(&target, Call::ReadHttpBoot).await;
+    let Ok(CallResponse::HttpBoot((state, url))) = read else {
+        panic!("{read:?}");
+    };
+    assert_eq!(state.device, Some(BootDevice::UefiHttp));
+    assert_eq!(url.as_deref(), Some("http://h/a.iso"));
+}

@@ -41,6 +41,8 @@ pub(super) struct Agent {
     pub(super) rescued: u32,
     /// The number of HTTP requests that inspection rules have made.
     pub(super) web_calls: u32,
+    /// The base URL of another running conductor.
+    pub(super) peer_url: Option<&'static str>,
     /// The step that fails.
     pub(super) fails: Option<&'static str>,
     /// The networks that the machine was connected to, in order.
@@ -96,7 +98,12 @@ impl Agent {
         call: &ProvisionCall,
     ) -> Result<CallResponse, CallError> {
         match call {
-            ProvisionCall::PrepareImage | ProvisionCall::PrepareLive { .. }
+            ProvisionCall::PrepareMedium(Some(url)) if self.peer_url == Some(&**url) => {
+                return Ok(CallResponse::ServedByPeer);
+            }
+            ProvisionCall::PrepareImage
+            | ProvisionCall::PrepareLive { .. }
+            | ProvisionCall::PrepareMedium(_)
                 if self.fails == Some("prepare") =>
             {
                 return Err(ProvisionError::permanent("no such image").into());
@@ -117,6 +124,7 @@ impl Agent {
             }
             ProvisionCall::Connect(network) => self.connected.push(*network),
             ProvisionCall::PrepareRamdisk
+            | ProvisionCall::PrepareMedium(_)
             | ProvisionCall::FindVif(_)
             | ProvisionCall::Agent(AgentCall::LockDown) => {}
             ProvisionCall::CallWeb(_) => {

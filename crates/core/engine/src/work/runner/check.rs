@@ -44,6 +44,8 @@ impl Work {
             is_rebooting: self.is_rebooting,
             is_urgent: ctx.is_urgent,
             has_stalled: false,
+            changes_medium: self.changes_medium(),
+            replacement: None,
         }
     }
 
@@ -55,6 +57,7 @@ impl Work {
     ) -> Option<(Check, Row)> {
         let situation = Situation {
             has_stalled: pending.checks.has_stalled,
+            replacement: pending.replacement.as_deref(),
             ..self.situation(&pending.command, ctx)
         };
         let mut all = Check::ALL.into_iter();
@@ -120,6 +123,8 @@ impl Work {
                 self.send_now(pending, ctx)
             }
             (Check::Session, _) => self.on_session_lost(pending, ctx),
+            (Check::Medium, Ok(response)) => self.on_medium_read(pending, response, ctx),
+            (Check::MediumFiles, _) => self.on_medium_files(pending, &result, ctx),
             (Check::Updates, _) => self.on_updates(pending, &result, ctx),
             (_, Ok(CallResponse::Faults(found))) => {
                 self.on_faults(check, on_failure, pending, found, ctx)

@@ -10,6 +10,7 @@ mod call;
 mod check;
 mod end;
 mod former_session;
+mod medium;
 mod pending;
 mod retry;
 mod send;
@@ -207,6 +208,8 @@ pub(crate) struct Work {
     pub(crate) last_event: Mono,
     /// Whether the work has switched the machine off for a reboot, and not seen it on since.
     is_rebooting: bool,
+    /// Whether the work has replaced the URL of another conductor at the BMC.
+    has_replaced_medium: bool,
     /// Whether the current action is `AwaitShutdown`.
     awaits_shutdown: bool,
     /// Whether the last check of the lease has failed.
@@ -293,6 +296,7 @@ impl Work {
             excluded: Duration::ZERO,
             last_event: Mono(0),
             is_rebooting: false,
+            has_replaced_medium: false,
             awaits_shutdown: false,
             awaits_lease: false,
             repeat_start_at: None,
@@ -502,6 +506,8 @@ impl Work {
                 return format!("the response of the BMC to `{}`", call.operation()).into();
             }
             WorkState::Checking { check, .. } if *check != Check::Job => match check {
+                Check::Medium => "the BMC to show its boot medium",
+                Check::MediumFiles => "the files of the live system",
                 Check::Updates => "the BMC to list its tasks",
                 Check::Leaks | Check::Faults => "the BMC to show its sensors",
                 _ => "the response of the BMC to a power state read",

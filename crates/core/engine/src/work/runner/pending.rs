@@ -1,6 +1,7 @@
 //! A command that the BMC has not accepted yet, and the progress of its checks.
 
 use crate::work::checks::Check;
+use crate::work::medium::Replacement;
 use baton_model::env::Mono;
 use baton_model::machine::BmcCommand;
 
@@ -17,6 +18,8 @@ pub(super) struct PendingCommand {
     /// The number of BMC sessions in a row that have ended before the command was sent.
     pub(super) lost_sessions: u8,
     pub(super) checks: Progress,
+    /// What `Check::Medium` has found, until `Check::MediumFiles` has decided about it.
+    pub(super) replacement: Option<Box<Replacement>>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -40,6 +43,7 @@ impl PendingCommand {
             emulates_persistence: false,
             lost_sessions: 0,
             checks: Progress::default(),
+            replacement: None,
         }
     }
 
