@@ -206,13 +206,12 @@ impl Machine {
     /// Makes the next request that the enrollment needs, and returns whether the enrollment is
     /// finished. If the API refuses the request, a later call can still succeed.
     async fn advance(&self, api: &Api) -> Result<bool, Failure> {
-        let path = format!("/v1/nodes/{}", self.name);
-        let fields = "uuid,driver_info,maintenance,provision_state,power_state,last_error";
-        let brief = format!("{path}?fields={fields}");
-        let (status, mut found) = api.send(&Method::GET, &brief, &Value::Null).await?;
-        if status == 404 {
-            found = self.create(api).await?;
-        }
+        let found = match self.find(api).await? {
+            Some(found) => found,
+            None => self.create(api).await?,
+        };
+        let ident = found["name"].as_str().or(found["uuid"].as_str());
+        let path = format!("/v1/nodes/{}", ident.ok_or("the API has sent no node")?);
         self.correct_address(api, &path, &found).await?;
         let target = match found["provision_state"].as_str() {
             _ if found["maintenance"] == true => return Ok(true),
@@ -232,6 +231,28 @@ impl Machine {
             Some(error) => Err(error.into()),
             None => Ok(false),
         }
+    }
+
+    /// Returns the machine's node. In a reused data directory, that node can have another name.
+    async fn find(&self, api: &Api) -> Result<Option<Value>, Failure> {
+        let fields = "uuid,name,driver_info,maintenance,provision_state,power_state,last_error";
+        let path = |ident: &str| format!("/v1/nodes/{ident}?fields={fields}");
+        let (status, node) = api
+            .send(&Method::GET, &path(&self.name), &Value::Null)
+            .await?;
+        if status != 404 {
+            return Ok(Some(node));
+        }
+        let Some(address) = &self.address else {
+            return Ok(None);
+        };
+        let ports = format!("/v1/ports?address={address}&fields=node_uuid");
+        let (_, ports) = api.send(&Method::GET, &ports, &Value::Null).await?;
+        let Some(uuid) = ports["ports"][0]["node_uuid"].as_str() else {
+            return Ok(None);
+        };
+        let (_, node) = api.send(&Method::GET, &path(uuid), &Value::Null).await?;
+        Ok(Some(node))
     }
 
     async fn create(&self, api: &Api) -> Result<Value, Failure> {
@@ -292,7 +313,7 @@ mod tests {
             received.push(line.join(" "));
             let ports = received.iter().filter(|one| *one == "POST /v1/ports");
             let body = json!({
-                "uuid": "1", "provision_state": "enroll", "driver_info": {}, "ports": vec![json!({}); ports.count()],
+                "uuid": "1", "name": "sim-1", "provision_state": "enroll", "driver_info": {}, "ports": vec![json!({}); ports.count()],
             });
             let body = body.to_string();
             let head = format!(
