@@ -16,6 +16,9 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 /// Fewer digits fit the MAC address of too many machines by chance.
 const MAC_DIGITS_MIN: usize = 6;
 
+/// Fewer digits are enough for the end of a MAC address, which people read from a label.
+const MAC_END_DIGITS_MIN: usize = 4;
+
 /// An inventory, and its model and serial number.
 type Hardware = (Weak<Object>, Arc<str>);
 
@@ -32,11 +35,14 @@ pub(super) fn finds(wanted: &str, state: &ClusterState, node: &NodeRecord) -> bo
     }
     let has = |text: &str| text.to_lowercase().contains(wanted);
     let digits = wanted.replace([':', '-', '.'], "");
-    let is_mac = digits.len() >= MAC_DIGITS_MIN && digits.chars().all(|c| c.is_ascii_hexdigit());
+    let is_long = digits.len() >= MAC_DIGITS_MIN;
+    // A short text with dots is a part of an IP address.
+    let is_end = digits.len() >= MAC_END_DIGITS_MIN && !wanted.contains('.');
+    let is_mac = (is_long || is_end) && digits.chars().all(|c| c.is_ascii_hexdigit());
     let has_mac = |port: &Arc<Object>| {
         let mac = port.fields().remove("address").unwrap_or_default();
-        mac.as_str()
-            .is_some_and(|mac| mac.replace(':', "").contains(&digits))
+        let mac = mac.as_str().unwrap_or_default().replace(':', "");
+        mac.ends_with(&digits) || is_long && mac.contains(&digits)
     };
     has(&node.label())
         || hosts(node).iter().any(|host| has(host))
