@@ -332,6 +332,12 @@ pub struct MachineResult {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub cause: Option<String>,
+    /// The machine was left alone, which does not count towards the limit of failures.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skipped: bool,
+    /// The operation was cancelled before its next request for this machine.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cancelled: bool,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

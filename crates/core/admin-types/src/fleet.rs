@@ -77,6 +77,8 @@ pub struct Details {
     pub memory_mb: Option<u64>,
     pub disk_bytes: Vec<u64>,
     pub image: Option<String>,
+    /// Unlike `image`, never one that was only requested. Null if baton knows of none.
+    pub image_on_disk: Option<String>,
     pub problems: Vec<String>,
     pub error: Option<String>,
     pub uuid: String,
@@ -156,6 +158,8 @@ pub struct Problem {
     /// `what` with the count, such as `2 conductors not up`.
     pub headline: String,
     pub what: String,
+    /// The error or the reason with which `headline` and `what` end, after a colon and a space.
+    pub detail: Option<String>,
     pub count: u64,
     pub since: Option<String>,
     /// The first few.

@@ -45,6 +45,10 @@ pub struct Rollout {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub image: Option<Box<str>>,
+    /// Only for a deployment.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "RolloutDeployment")]
+    pub deployment: Option<RolloutDeployment>,
     pub status: RolloutStatus,
     pub user: Option<Box<str>>,
     pub at_once: usize,
@@ -55,8 +59,24 @@ pub struct Rollout {
     pub running: usize,
     pub done: usize,
     pub failed: usize,
+    /// Those of `failed` that were left alone. They stop no rollout.
+    #[schemars(with = "usize")]
+    pub skipped: Option<usize>,
     pub created_at: Option<String>,
     pub updated_at: Option<String>,
+}
+
+/// How a rollout deploys, with the names of the request.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct RolloutDeployment {
+    /// Also set with `keep_data`.
+    pub overwrite: bool,
+    pub keep_data: bool,
+    pub raid: bool,
+    pub canary: bool,
+    pub wait_minutes: Option<u16>,
+    /// Replaces `at_once` for a model of which a machine has succeeded.
+    pub widened: Option<usize>,
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

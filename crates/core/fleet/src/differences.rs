@@ -6,8 +6,10 @@ use baton_model::authority::lost_at_handover;
 use baton_model::driver::passwords;
 use baton_model::hardware::Provided;
 use baton_model::inspection_rules::node_fields;
+use baton_model::json::Json;
 use baton_model::mask::{Audience, MASK, mask};
 use baton_model::nic;
+use baton_model::node::rack;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Object;
 use baton_model::state::ClusterState;
@@ -85,8 +87,8 @@ pub(crate) fn of(
     lines
 }
 
-/// Returns a line for each value that a patch removes without naming it, and for an erasure that
-/// it starts.
+/// Returns a line for each value that a patch removes or changes without naming it, and for an
+/// erasure that it starts.
 fn side_effects(
     state: &ClusterState,
     node: &NodeRecord,
@@ -135,6 +137,11 @@ fn side_effects(
         )
     });
     let mut changed = node.clone();
+    // Without an assigned rack, the subnet of the BMC is the rack.
+    changed.driver_info = Json::from_map(&info);
+    let has_moved = changed.rack() != node.rack() && &*changed.rack() != rack::UNKNOWN;
+    let rack =
+        has_moved.then(|| format!("rack: {} -> {}", json!(node.rack()), json!(changed.rack())));
     (changed.owner, changed.lessee) = (owner.map(Into::into), lessee.map(Into::into));
     let is_reassigned = (&changed.owner, &changed.lessee) != (&node.owner, &node.lessee);
     let (provided, condition) = match provided.without_runbook() {
@@ -149,7 +156,7 @@ fn side_effects(
             "{condition}its disks are overwritten, which can take hours, because they have data of {holder}"
         )
     });
-    removed.chain(lost).chain(erasure).collect()
+    removed.chain(rack).chain(lost).chain(erasure).collect()
 }
 
 /// Returns the fields of a port, including the defaults that are not stored.
@@ -186,7 +193,6 @@ fn describe(path: &str, old: &Value, new: &Value, lines: &mut Vec<String>) {
 mod tests {
     use super::*;
     use baton_model::ids::{NodeId, WallMs};
-    use baton_model::json::Json;
 
     #[test]
     fn a_password_that_goes_with_its_target_is_named() {

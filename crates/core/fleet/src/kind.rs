@@ -142,6 +142,8 @@ pub struct Failure {
     pub text: String,
     /// Whether it counts towards the failure limit.
     pub(crate) is_counted: bool,
+    /// Whether the operation was cancelled before its next request for the machine.
+    pub(crate) is_cancelled: bool,
     /// That of the refused request, or else 500.
     status: u16,
 }
@@ -152,6 +154,14 @@ impl Failure {
         Self {
             is_counted: false,
             ..text.into().into()
+        }
+    }
+
+    /// The machine gets no further request.
+    pub(crate) fn cancelled() -> Self {
+        Self {
+            is_cancelled: true,
+            ..Self::skipped("cancelled")
         }
     }
 }
@@ -173,6 +183,7 @@ impl From<Refused> for Failure {
         Self {
             text: refused.text.into(),
             is_counted: true,
+            is_cancelled: false,
             status: refused.status,
         }
     }

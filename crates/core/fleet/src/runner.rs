@@ -201,8 +201,13 @@ impl Runner {
         };
         let is_cancelled = match &self.origin {
             Origin::Client { .. } if K::outlasts_client(stage) => false,
-            Origin::Client { lines, .. } => {
-                lines.is_closed() || self.backend.stop_reason().is_some()
+            Origin::Client { lines, .. } if lines.is_closed() => true,
+            // The client still learns the result of the requests that were sent.
+            Origin::Client { .. } if self.backend.stop_reason().is_some() => {
+                return match kind.next(stage, &view)? {
+                    Step::Send(..) | Step::Ask(_) => Err(Failure::cancelled()),
+                    step => Ok(step),
+                };
             }
             Origin::Rollout { machine, .. } => {
                 let rollouts = state.rollouts();
@@ -214,7 +219,7 @@ impl Runner {
                 // A late request or another driver has ended the stage.
                 rollouts.machine(machine.id) != Some(machine)
             }
-            Origin::Qualification => false,
+            Origin::Client { .. } | Origin::Qualification => false,
         };
         if is_cancelled {
             return Err("cancelled".into());

@@ -793,6 +793,9 @@ impl Entry<'_> {
             if self.state.has(Feature::Reinstallations) {
                 record.follow_system(old);
             }
+            if self.state.has(Feature::IntactImages) {
+                record.follow_intact_image(old);
+            }
             if self.state.has(Feature::SystemArrays) {
                 record.follow_system_array(old);
             }

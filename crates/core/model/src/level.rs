@@ -194,6 +194,8 @@ features! {
         /// A node keeps the size of its system's software RAID after an undeployment, and a
         /// deployment can keep the RAID and write its root volume.
         SystemArrays,
+        /// A node keeps the image of its former system until a step may have changed the disks.
+        IntactImages,
         /// Conductors serve no config drives. An older one would still give its agent such a URL.
         InlineConfigDrives,
         /// A node stores its remote disks, the WWNs of its volumes, the hints and the array with

@@ -271,7 +271,10 @@ impl<T> Operation<T> {
                 .as_ref()
                 .err()
                 .map(|failure| summary.fail(node.clone(), failure));
-            let error = result.err().map(|failure| failure.text);
+            let failure = result.err();
+            let cancelled = failure.as_ref().is_some_and(|failure| failure.is_cancelled);
+            let is_uncounted = failure.as_ref().is_some_and(|failure| !failure.is_counted);
+            let error = failure.map(|failure| failure.text);
             if let Some(error) = error.as_ref().filter(|_| limits.is_emergency) {
                 tracing::warn!(%node, %error, "the emergency power-off has not switched this machine");
             }
@@ -280,6 +283,8 @@ impl<T> Operation<T> {
                 place,
                 error,
                 cause,
+                skipped: is_uncounted && !cancelled,
+                cancelled,
             };
             drop(self.lines.try_send(BulkLine::Result(result)));
         }

@@ -99,7 +99,7 @@ impl NodeRecord {
         matches!(self.provision_state, Deploying | WaitCallBack | DeployHold)
     }
 
-    pub(super) fn runs_image(&self) -> bool {
+    pub(crate) fn runs_image(&self) -> bool {
         let state = self.provision_state;
         !state.is_vacant() && state != Deleting && Flow::of(state) != Some(Flow::Deploy)
     }

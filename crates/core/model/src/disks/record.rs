@@ -147,6 +147,9 @@ pub struct DiskRecord {
     /// Whose data the disks hold.
     #[serde(with = "crate::level::Since::<9>")]
     pub holders: Holders,
+    /// Like `installed_image`, for a system whose replacement or erasure has not reached the disks.
+    #[serde(with = "crate::level::Since::<9>")]
+    pub intact_image: Option<Json>,
 }
 
 /// Somebody whose data a machine can hold. Stored in the log: append variants only.

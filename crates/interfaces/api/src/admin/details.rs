@@ -200,6 +200,7 @@ fn details(
         owner: node.owner.clone(),
         lessee: node.lessee.clone(),
         image: source.and_then(image_name),
+        image_on_disk: image_source(&Value::Object(node.image_on_disk())).and_then(image_name),
         problems: found.iter().map(|one| one.kind.description()).collect(),
         attention: explained.collect(),
         error: node.error_cause().map(str::to_owned),

@@ -118,8 +118,11 @@ impl Cause {
         }
     }
 
-    /// Returns the problem with its cause and its headline.
-    pub(super) fn label(self, problem: Problem) -> Problem {
+    /// Returns the problem with its cause and its headline. Appends its detail to `what`.
+    pub(super) fn label(self, mut problem: Problem) -> Problem {
+        if let Some(detail) = &problem.detail {
+            problem.what = format!("{}: {detail}", problem.what);
+        }
         let (what, count) = (&problem.what, problem.count);
         let plural = if count == 1 { "" } else { "s" };
         let headline = match self.unit().map(|unit| (unit, what.strip_prefix(unit))) {

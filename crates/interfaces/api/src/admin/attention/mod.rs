@@ -91,17 +91,17 @@ impl Group {
 
     fn problem(mut self, kind: NodeProblem<'_>) -> Problem {
         let (location, filter) = self.location();
-        let cause = match self
-            .example
-            .map(|(node, error)| (node, one_line(&error, GIST_CHARS_MAX)))
-        {
-            None => String::new(),
-            Some((node, error)) if self.errors_differ => format!(": for example {node}: {error}"),
-            Some((_, error)) => format!(": {error}"),
-        };
+        let detail = self.example.map(|(node, error)| {
+            let error = one_line(&error, GIST_CHARS_MAX);
+            match self.errors_differ {
+                true => format!("for example {node}: {error}"),
+                false => error.to_string(),
+            }
+        });
         self.names.sort_unstable();
         Cause::of(kind).label(Problem {
-            what: format!("{}{location}{cause}", kind.description()),
+            what: format!("{}{location}", kind.description()),
+            detail,
             count: self.count,
             since: self.since.and_then(time),
             names: self.names,
@@ -170,7 +170,8 @@ fn hold(admin: &Admin, now: WallMs) -> Option<Problem> {
     let until = hold.until.and_then(time);
     let until = until.map_or_else(String::new, |until| format!(" until {until}"));
     Some(Cause::Hold.label(Problem {
-        what: format!("hold on all power corrections{until}: {}", hold.reason),
+        what: format!("hold on all power corrections{until}"),
+        detail: Some(hold.reason.to_string()),
         count: 1,
         since: time(hold.since),
         help: "Power sync switches no machine. `baton corrections resume` ends the hold.".into(),

@@ -24,10 +24,19 @@ fn summary(rollouts: &Rollouts, rollout: &Rollout) -> wire::Rollout {
     let (counts, settings) = (rollouts.counts(rollout.id), &rollout.settings);
     let mut info = json!({"image_source": settings.deployment.as_ref().map(|one| &one.image)});
     mask(&mut info, Audience::Reader);
+    let deployment = settings.deployment.as_ref();
     wire::Rollout {
         id: rollout.id,
         runbook: settings.runbook.clone(),
         image: info["image_source"].as_str().map(Into::into),
+        deployment: deployment.map(|wanted| wire::RolloutDeployment {
+            overwrite: wanted.overwrite,
+            keep_data: wanted.keeps_data,
+            raid: wanted.raid,
+            canary: wanted.canary,
+            wait_minutes: wanted.wait_minutes,
+            widened: (settings.widened > 0).then_some(settings.widened),
+        }),
         status: match rollouts.status(rollout) {
             Status::Running => RolloutStatus::Running,
             Status::Paused => RolloutStatus::Paused,
@@ -44,6 +53,7 @@ fn summary(rollouts: &Rollouts, rollout: &Rollout) -> wire::Rollout {
         running: counts.running,
         done: counts.done,
         failed: counts.failed,
+        skipped: Some(counts.failed.saturating_sub(counts.counted)),
         created_at: time(rollout.created_at),
         updated_at: time(rollout.updated_at),
     }
