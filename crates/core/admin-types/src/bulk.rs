@@ -337,7 +337,7 @@ pub struct MachineResult {
     pub skipped: bool,
     /// The operation was cancelled before its next request for this machine.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub cancelled: bool,
+    pub interrupted: bool,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

@@ -284,7 +284,7 @@ impl<T> Operation<T> {
                 error,
                 cause,
                 skipped: is_uncounted && !cancelled,
-                cancelled,
+                interrupted: cancelled,
             };
             drop(self.lines.try_send(BulkLine::Result(result)));
         }
