@@ -10,6 +10,7 @@ mod bmc_trouble;
 mod bulk;
 mod clients;
 mod compute;
+mod compute_table;
 mod contract;
 mod deploy;
 mod docs;
