@@ -10,11 +10,16 @@ use baton_model::port::compute::{Compute, Notifier, StopAuthor};
 use baton_model::state::StateView;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
-/// How long a stop waits for Nova to name its author. That covers a new token and two requests to a
-/// busy Nova, and is short beside the 60 s that Nova gives a system to shut down.
-const AUTHOR_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a stop waits for Nova to name its author, while Nova responds to no read. That covers a
+/// new token and two requests, and is short beside the 60 s that Nova gives a system to shut down.
+const SILENCE_MAX: Duration = Duration::from_secs(5);
+
+/// How long a stop waits for a Nova that responds to other reads. nova-compute sends 64 stops at
+/// once, so their reads queue up. This ends before the minute for which proxies commonly wait.
+const AUTHOR_TIMEOUT: Duration = Duration::from_secs(50);
 
 /// The notifier's statistics and race guard, as the notifier last updated them. The race guard
 /// tracks power changes that Nova does not know of yet, so that a request from Nova that
@@ -61,8 +66,21 @@ impl NotifierView {
 impl Notifier for NotifierView {
     fn stop_author(&self, instance: Uuid) -> BoxFuture<'_, Option<StopAuthor>> {
         Box::pin(async move {
-            let author = self.compute.as_ref()?.stop_author(instance);
-            tokio::time::timeout(AUTHOR_TIMEOUT, author).await.ok()?
+            let compute = self.compute.as_ref()?;
+            let mut question = compute.stop_author(instance);
+            let asked_at = Instant::now();
+            let mut deadline = asked_at + SILENCE_MAX;
+            while Instant::now() < deadline {
+                if let Ok(author) = timeout_at(deadline, &mut question).await {
+                    return author;
+                }
+                let remaining = SILENCE_MAX.saturating_sub(compute.time_since_read()?);
+                if remaining.is_zero() {
+                    break;
+                }
+                deadline = (Instant::now() + remaining).min(asked_at + AUTHOR_TIMEOUT);
+            }
+            None
         })
     }
 

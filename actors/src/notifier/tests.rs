@@ -16,10 +16,11 @@ use baton_model::node::power::{PowerCause, PowerRequest, PowerState};
 use baton_model::node::record::NodeRecord;
 use baton_model::outbox::{Delivery, EventStatus};
 use baton_model::port::BoxFuture;
-use baton_model::port::compute::{MaySend, Notifier as _, PowerUpdate};
+use baton_model::port::compute::{MaySend, Notifier as _, PowerUpdate, StopAuthor};
 use baton_model::settings::{NodeSettings, PoolSettings};
 use std::sync::Mutex;
 use tokio::task::LocalSet;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 const ME: Session = Session {
@@ -37,6 +38,10 @@ struct Nova {
     token: Mutex<Duration>,
     /// What a read of any server shows, unless it is gone.
     server: Mutex<Option<ServerPower>>,
+    /// How long it takes to name the author of a stop.
+    author_delay: Mutex<Duration>,
+    /// Until when other reads get responses all the time.
+    reads_until: Mutex<Option<Instant>>,
 }
 
 impl Compute for Nova {
@@ -64,6 +69,18 @@ impl Compute for Nova {
     ) -> BoxFuture<'a, Result<Vec<ServerPower>, ComputeError>> {
         let server = self.server.lock().unwrap().unwrap_or(ServerPower::Gone);
         Box::pin(async move { Ok(vec![server; servers.len()]) })
+    }
+
+    fn stop_author(&self, _: Uuid) -> BoxFuture<'_, Option<StopAuthor>> {
+        let delay = *self.author_delay.lock().unwrap();
+        Box::pin(async move {
+            tokio::time::sleep(delay).await;
+            Some(StopAuthor::Comparison)
+        })
+    }
+
+    fn time_since_read(&self) -> Option<Duration> {
+        self.reads_until.lock().unwrap().map(|end| end.elapsed())
     }
 }
 
@@ -373,6 +390,31 @@ async fn an_unconfirmed_event_is_confirmed_when_nova_has_caught_up() {
             *bench.nova.server.lock().unwrap() = Some(ServerPower::Known { state, busy });
             tokio::time::sleep(unconfirmed::INTERVAL * 2).await;
             assert_eq!(event().is_recorded(), is_recorded, "Nova shows {shown}");
+        }
+    };
+    LocalSet::new().run_until(test).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stop_waits_for_a_busy_nova_but_not_for_one_that_hangs() {
+    let test = async {
+        let bench = Bench::new(true);
+        let named = Some(StopAuthor::Comparison);
+        for (author_delay_s, reads_for_s, expected_author, expected_wait_s) in [
+            (4, None, named, 4),
+            (40, Some(40), named, 40),
+            (3600, None, None, 5),
+            (3600, Some(0), None, 5),
+            (3600, Some(12), None, 17),
+            (3600, Some(3600), None, 50),
+        ] {
+            let asked_at = Instant::now();
+            *bench.nova.author_delay.lock().unwrap() = Duration::from_secs(author_delay_s);
+            *bench.nova.reads_until.lock().unwrap() =
+                reads_for_s.map(|seconds| asked_at + Duration::from_secs(seconds));
+            let author = bench.view.stop_author(Uuid::from_u128(1)).await;
+            assert_eq!(author, expected_author, "{reads_for_s:?}");
+            assert_eq!(asked_at.elapsed().as_secs(), expected_wait_s);
         }
     };
     LocalSet::new().run_until(test).await;

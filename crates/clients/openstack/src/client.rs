@@ -4,7 +4,7 @@
 use crate::catalog;
 use crate::http::refused;
 use crate::identity::Token;
-use crate::login::ServiceLogin;
+use crate::login::{ServiceLogin, Timeout};
 use crate::nova_response::{self, Stop};
 use crate::options::{ComputeOptions, OptionsError};
 use baton_http::HttpResponse;
@@ -19,7 +19,9 @@ use futures_util::future::try_join_all;
 use http_body_util::Full;
 use hyper::Request;
 use serde::Serialize;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 /// The microversion that introduced `power-update` (Nova 20.0.0, Train).
@@ -45,6 +47,8 @@ struct Event {
 pub struct NovaClient {
     login: ServiceLogin,
     entropy: Arc<dyn Entropy>,
+    /// When the last successful read has ended.
+    last_read: Mutex<Option<Instant>>,
 }
 
 impl NovaClient {
@@ -54,27 +58,39 @@ impl NovaClient {
     /// A certificate or key file in the options cannot be used.
     pub fn new(options: ComputeOptions, entropy: Arc<dyn Entropy>) -> Result<Self, OptionsError> {
         let login = ServiceLogin::new(options)?;
-        Ok(Self { login, entropy })
+        Ok(Self {
+            login,
+            entropy,
+            last_read: Mutex::default(),
+        })
     }
 
-    /// Sends a request. `may_send` tells whether the caller is still allowed to send. It is checked
+    /// Sends a `POST`. `may_send` tells whether the caller is still allowed to send. It is checked
     /// immediately before sending, after any wait for a Keystone token.
-    async fn send(
+    async fn post(
         &self,
-        method: &str,
         path: &str,
         body: &Bytes,
         may_send: MaySend<'_>,
     ) -> Result<HttpResponse, ComputeError> {
         let make = |token: Option<&Token>| {
-            let request = self.request(method, path, body.clone(), token)?;
+            let request = self.request("POST", path, body.clone(), token)?;
             may_send().then_some(request).ok_or(ComputeError::Withheld)
         };
         self.login.send(make).await
     }
 
-    async fn get(&self, path: &str) -> Result<HttpResponse, ComputeError> {
-        self.send("GET", path, &Bytes::new(), &|| true).await
+    async fn get(&self, path: &str, timeout: Timeout) -> Result<HttpResponse, ComputeError> {
+        let make = |token: Option<&Token>| self.request("GET", path, Bytes::new(), token);
+        let response = self.login.send_with(timeout, make).await?;
+        // An error can come from a proxy in front of a Nova that is down.
+        if response.status == 200 {
+            *self
+                .last_read
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        }
+        Ok(response)
     }
 
     fn request(
@@ -132,7 +148,7 @@ impl Compute for NovaClient {
     ) -> BoxFuture<'a, Result<Vec<ItemResult>, ComputeError>> {
         Box::pin(async move {
             let path = "/os-server-external-events";
-            let reply = self.send("POST", path, &body(batch), may_send).await?;
+            let reply = self.post(path, &body(batch), may_send).await?;
             nova_response::events(batch, &reply)
         })
     }
@@ -143,7 +159,8 @@ impl Compute for NovaClient {
     ) -> BoxFuture<'a, Result<Vec<ServerPower>, ComputeError>> {
         Box::pin(async move {
             let one = |server: &'a Uuid| async move {
-                nova_response::server(&self.get(&format!("/servers/{server}")).await?)
+                let path = format!("/servers/{server}");
+                nova_response::server(&self.get(&path, Timeout::Configured).await?)
             };
             try_join_all(servers.iter().map(one)).await
         })
@@ -151,18 +168,19 @@ impl Compute for NovaClient {
 
     fn stop_author(&self, server: Uuid) -> BoxFuture<'_, Option<StopAuthor>> {
         Box::pin(async move {
-            let path = format!("/servers/{server}");
-            match nova_response::stop(&self.get(&path).await.ok()?)? {
+            // The queue of a busy Nova can be longer than the configured timeout.
+            let read = |path: String| async move { self.get(&path, Timeout::ByCaller).await.ok() };
+            match nova_response::stop(&read(format!("/servers/{server}")).await?)? {
                 Stop::By(author) => Some(author),
                 Stop::OfMachineThatWasOff => {
-                    let path = format!("{path}/os-instance-actions");
-                    let actions = self.get(&format!("{path}?limit={ACTIONS_MAX}")).await;
-                    for stop in nova_response::stops(&actions.ok()?)? {
+                    let path = format!("/servers/{server}/os-instance-actions");
+                    let actions = read(format!("{path}?limit={ACTIONS_MAX}")).await?;
+                    for stop in nova_response::stops(&actions)? {
                         let Some(request) = stop else {
                             return Some(StopAuthor::Comparison);
                         };
-                        let action = self.get(&format!("{path}/req-{request}")).await;
-                        if nova_response::is_real_stop(&action.ok()?)? {
+                        let action = read(format!("{path}/req-{request}")).await?;
+                        if nova_response::is_real_stop(&action)? {
                             return Some(StopAuthor::Tenant);
                         }
                     }
@@ -170,6 +188,14 @@ impl Compute for NovaClient {
                 }
             }
         })
+    }
+
+    fn time_since_read(&self) -> Option<Duration> {
+        let last_read = *self
+            .last_read
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        last_read.map(|end| end.elapsed())
     }
 }
 

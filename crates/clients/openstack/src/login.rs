@@ -10,6 +10,15 @@ use baton_model::port::service::{Access, NoAccess, Service};
 use baton_model::secret::Secret;
 use std::sync::Arc;
 
+/// What ends the wait for a response.
+#[derive(Clone, Copy)]
+pub(crate) enum Timeout {
+    /// The option `timeout` of the service.
+    Configured,
+    /// The caller, who drops the future.
+    ByCaller,
+}
+
 /// Sends authenticated requests to one OpenStack service, and manages the token for them.
 pub struct ServiceLogin {
     options: ComputeOptions,
@@ -49,10 +58,26 @@ impl ServiceLogin {
         &self,
         make: impl Fn(Option<&Token>) -> Result<HttpRequest, ComputeError>,
     ) -> Result<HttpResponse, ComputeError> {
+        self.send_with(Timeout::Configured, make).await
+    }
+
+    /// Like [`Self::send`], with a choice of the timeout.
+    pub(crate) async fn send_with(
+        &self,
+        timeout: Timeout,
+        make: impl Fn(Option<&Token>) -> Result<HttpRequest, ComputeError>,
+    ) -> Result<HttpResponse, ComputeError> {
         let mut was_refused = false;
         loop {
             let token = self.token().await?;
-            let response = self.http.exchange(make(token.as_deref())?).await;
+            let request = make(token.as_deref())?;
+            let response = match timeout {
+                Timeout::Configured => self.http.exchange(request).await,
+                Timeout::ByCaller => match self.http.start(request).await {
+                    Ok(head) => self.http.read(head).await,
+                    Err(error) => Err(error),
+                },
+            };
             let response = response.map_err(|error| {
                 let (cause, reason) = classify(&error, &self.options);
                 unavailable(cause, reason)

@@ -1,6 +1,7 @@
 //! `baton compute-sim`: its command-line options, and the summary printed at start.
 
 use crate::{PASSWORD, Simulator, USER};
+use baton_model::duration::counted_in;
 use clap::Args;
 use std::io;
 use std::net::SocketAddr;
@@ -13,6 +14,7 @@ pub struct ComputeSimArgs {
     pub listen: SocketAddr,
     /// Delay before each response, in milliseconds.
     #[arg(long, value_name = "MS", default_value_t = 0)]
+    #[arg(value_parser = counted_in::<u64>("ms", 0..=u64::MAX))]
     latency_ms: u64,
 }
 

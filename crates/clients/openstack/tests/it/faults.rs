@@ -248,3 +248,32 @@ fn options_that_do_not_go_together_are_named_and_a_missing_section_is_quiet() {
         OptionsError::Address { .. }
     ));
 }
+
+#[tokio::test]
+async fn only_a_successful_read_shows_that_nova_responds() {
+    let simulator = simulator().await;
+    let client = client(&section(&simulator));
+    client.power_update(&batch([1]), &|| true).await.unwrap();
+    simulator.fault(|faults| {
+        faults.fail_percent = 100;
+        faults.fail_status = 503;
+    });
+    client.server_power(&[id(1)]).await.unwrap_err();
+    assert_eq!(client.time_since_read(), None);
+    simulator.fault(|faults| faults.fail_percent = 0);
+    client.server_power(&[id(1)]).await.unwrap();
+    assert!(client.time_since_read().is_some());
+}
+
+#[tokio::test]
+async fn the_question_about_a_stop_outlasts_the_configured_timeout() {
+    let simulator = simulator().await;
+    let client = client(&NovaSection {
+        timeout: Duration::from_secs(1),
+        ..section(&simulator)
+    });
+    client.power_update(&batch([1]), &|| true).await.unwrap();
+    simulator.fault(|faults| faults.latency_ms = 1500);
+    client.stop_author(id(1)).await;
+    assert!(client.time_since_read().is_some());
+}

@@ -155,15 +155,22 @@ pub trait Compute: Send + Sync {
         servers: &'a [Uuid],
     ) -> BoxFuture<'a, Result<Vec<ServerPower>, ComputeError>>;
 
-    /// Finds out who is behind the running stop of a server; `None` if Nova does not say.
+    /// Finds out who is behind the running stop of a server; `None` if Nova does not say. The
+    /// caller must set a timeout.
     fn stop_author(&self, _server: Uuid) -> BoxFuture<'_, Option<StopAuthor>> {
         Box::pin(async { None })
+    }
+
+    /// Returns the time since the last successful read, which tells a busy Nova from one that
+    /// hangs; `None` before the first.
+    fn time_since_read(&self) -> Option<Duration> {
+        None
     }
 }
 
 /// What the API asks about Nova.
 pub trait Notifier: Send + Sync {
-    /// Like [`Compute::stop_author`], but ends within seconds.
+    /// Like [`Compute::stop_author`], but ends within a minute.
     fn stop_author(&self, _instance: Uuid) -> BoxFuture<'_, Option<StopAuthor>> {
         Box::pin(async { None })
     }
