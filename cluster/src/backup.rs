@@ -164,8 +164,10 @@ impl Iterator for Backup {
 }
 
 impl Cluster {
-    pub(crate) async fn take_backup(&self) -> Result<Backup, ClusterError> {
-        let image = self
+    /// A stale backup includes the entries that are written, but not applied. Without a leader, a
+    /// member cannot tell which of them were acknowledged.
+    pub(crate) async fn take_backup(&self, stale: bool) -> Result<Backup, ClusterError> {
+        let mut image = self
             .raft()
             .with_state_machine(|machine| {
                 let image = machine.image();
@@ -176,6 +178,12 @@ impl Cluster {
                 attempt: "take a backup",
                 detail: error.to_string(),
             })?;
+        if stale {
+            let applied = image.meta.last_log_id;
+            let next = applied.map_or(0, |id| id.index + 1);
+            let written = self.apply_rest_of_log(&mut image.snapshot.0, next).await;
+            image.meta.last_log_id = written.or(applied);
+        }
         let (host, env) = (self.host_name().to_owned(), &self.inner().env);
         let keys = self.inner().vault.keys().clone();
         Ok(Backup::new(image, self.cluster_id(), host, env, keys))

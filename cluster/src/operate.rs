@@ -227,7 +227,7 @@ impl Members for Cluster {
                     .into(),
                 ));
             }
-            let backup = self.take_backup().await?;
+            let backup = self.take_backup(stale).await?;
             Ok(Box::new(backup) as BackupParts)
         })
     }

@@ -22,6 +22,7 @@ mod boot_files;
 mod config;
 mod contradictions;
 pub mod document;
+pub mod durable;
 pub mod explain;
 mod from_ironic;
 mod host_security;

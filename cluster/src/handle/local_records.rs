@@ -2,6 +2,7 @@
 
 use super::Cluster;
 use crate::codec::state::decode_proposals;
+use crate::raft::types::LogId;
 use baton_model::apply::apply;
 use baton_model::ids::{LogIndex, Position};
 use baton_model::port::BoxFuture;
@@ -10,6 +11,32 @@ use baton_model::state::ClusterState;
 use openraft::EntryPayload;
 use openraft::storage::RaftLogReader as _;
 
+impl Cluster {
+    /// Applies the entries of the local log from index `next` on to a copy of the records, whether
+    /// or not they are known to be committed. Returns the id of the last one.
+    pub(crate) async fn apply_rest_of_log(
+        &self,
+        state: &mut ClusterState,
+        next: u64,
+    ) -> Option<LogId> {
+        let entries = self.inner().log.clone().try_get_log_entries(next..).await;
+        let mut last_applied = None;
+        for entry in entries.unwrap_or_default() {
+            if let EntryPayload::Normal(bytes) = entry.payload {
+                let Ok(proposals) = decode_proposals(&bytes.0) else {
+                    break;
+                };
+                let index = LogIndex(entry.log_id.index);
+                for (place, proposal) in (0..=u8::MAX).zip(proposals) {
+                    apply(state, Position { index, place }, proposal);
+                }
+            }
+            last_applied = Some(entry.log_id);
+        }
+        last_applied
+    }
+}
+
 impl LocalRecords for Cluster {
     fn newest(&self) -> BoxFuture<'_, ClusterState> {
         Box::pin(async move {
@@ -17,19 +44,7 @@ impl LocalRecords for Cluster {
             // The copy can be ahead of this index. `apply` ignores a proposal that it has seen.
             let next = *inner.applied.borrow() + 1;
             let mut state = inner.view.copy();
-            let entries = inner.log.clone().try_get_log_entries(next..).await;
-            for entry in entries.unwrap_or_default() {
-                let EntryPayload::Normal(bytes) = entry.payload else {
-                    continue;
-                };
-                let Ok(proposals) = decode_proposals(&bytes.0) else {
-                    break;
-                };
-                let index = LogIndex(entry.log_id.index);
-                for (place, proposal) in (0..=u8::MAX).zip(proposals) {
-                    apply(&mut state, Position { index, place }, proposal);
-                }
-            }
+            self.apply_rest_of_log(&mut state, next).await;
             state
         })
     }

@@ -341,8 +341,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         self.election.on_commit();
         // To avoid an extra disk write, the commit index is written later, together with the next
-        // appended entries. A stale value on disk is harmless: a restarted member then just applies
-        // fewer entries before a leader contacts it.
+        // appended entries. So a restarted member can lack acknowledged changes in its records
+        // until a leader contacts it. What must work without a leader uses `apply_rest_of_log`.
         let mut content = self.write();
         content.committed = committed;
         content.committed_moved = true;

@@ -2,6 +2,7 @@
 
 use crate::support::*;
 use baton_cluster::keys::{Keys, new_key};
+use baton_cluster::kv::mem::MemDisk;
 use baton_cluster::{BackupError, Cluster, ClusterError, Compaction, Storage};
 use baton_engine::EngineRules;
 use baton_model::apply::leave_backup;
@@ -111,6 +112,38 @@ async fn a_backup_of_a_running_cluster_becomes_a_new_cluster_with_every_node() {
         assert!(old.iter().all(|node| node.serial < serial));
         cluster.shutdown().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stale_backup_after_a_power_cut_has_the_last_acknowledged_change() {
+    let disks = std::array::from_fn::<_, 3, _>(|_| MemDisk::default());
+    let mut founders = Founders::start(3, memory(&disks), Compaction::default()).await;
+    let survivor = founders.leader().await;
+    founders.get(survivor).propose(node(1)).await.unwrap();
+    // With only one follower, the leader's own disk is part of the majority.
+    let stopped = survivor % 3 + 1;
+    founders.stop(stopped).await;
+    let reply = founders.get(survivor).propose(node(2)).await.unwrap();
+    let Reply::Done { index: last, .. } = reply else {
+        panic!("the node was refused");
+    };
+    for disk in &disks {
+        disk.cut_power(0);
+    }
+    founders.stop(stopped % 3 + 1).await;
+    founders.stop(survivor).await;
+    founders.restart(survivor).await.unwrap();
+    let parts: Vec<Vec<u8>> = founders.get(survivor).backup(true).await.unwrap().collect();
+    founders.stop_all().await;
+
+    let dir = tempfile::tempdir().unwrap();
+    let options = target(&dir.path().join("restored"), &address());
+    let backup = std::io::Cursor::new(parts.concat());
+    let restored = Cluster::restore(options, env(8), &EngineRules, backup)
+        .await
+        .unwrap();
+    assert_eq!(restored.nodes, 2);
+    assert!(restored.index >= last, "the new log would repeat an index");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,6 +5,7 @@ use crate::endpoints::Endpoints;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use baton_admin_types::{OBSERVING_HEADER, SITE_HEADER, UNIX_USER_HEADER};
+use baton_config::durable::rename_durably;
 use baton_config::tls::{system_authorities, trusting};
 use baton_http::{HttpRequest, HttpResponse, NoResponse, Transport, error_text, json_request};
 use baton_model::deadlines;
@@ -27,8 +28,9 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Once};
 use std::time::Duration;
-use tokio::fs::{self, File};
+use tokio::fs::File;
 use tokio::io::AsyncWriteExt as _;
+use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 /// Maximum size of a response.
@@ -198,9 +200,9 @@ impl Client {
     }
 
     /// Returns the scheme of authentication that the server demands for `path`, in lower case.
-    pub(crate) async fn challenge(&self, path: &str) -> Result<Option<String>, NoResponse> {
+    pub(crate) async fn challenge(&self, path: &str) -> Result<Option<String>, Cause> {
         let response = self
-            .round_trip(self.request(&Method::GET, path, &Value::Null))
+            .round_trip(self.request(&Method::GET, path, &Value::Null)?)
             .await?;
         let header = response.headers.get(WWW_AUTHENTICATE);
         let scheme = header.and_then(|value| value.to_str().ok()?.split(' ').next());
@@ -208,9 +210,9 @@ impl Client {
     }
 
     /// Sends a request. A token that the server refuses is replaced once.
-    async fn exchange(&self, request: impl Fn() -> HttpRequest) -> Result<HttpResponse, Cause> {
+    async fn exchange(&self, request: HttpRequest) -> Result<HttpResponse, Cause> {
         let Some(keystone) = &self.keystone else {
-            return Ok(self.round_trip(request()).await?);
+            return Ok(self.round_trip(request).await?);
         };
         let mut refused = None::<Access>;
         loop {
@@ -225,7 +227,7 @@ impl Client {
                     self.was_refused
                         .fetch_or(!error.is_transient, Ordering::Relaxed);
                 })?;
-            let mut request = request();
+            let mut request = request.clone();
             if let Some(token) = &access.token {
                 request
                     .headers_mut()
@@ -244,7 +246,12 @@ impl Client {
         self.credentials = Some(("authorization", format!("Basic {pair}")));
     }
 
-    fn request(&self, method: &Method, path: &str, body: &Value) -> HttpRequest {
+    fn request(
+        &self,
+        method: &Method,
+        path: &str,
+        body: &Value,
+    ) -> Result<HttpRequest, ClientError> {
         /// What a mistyped name of a node can have, and a URI cannot.
         const INVALID: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'<').add(b'>').add(b'`');
         let path = utf8_percent_encode(path, INVALID);
@@ -261,7 +268,8 @@ impl Client {
                 utf8_percent_encode(name, CONTROLS).to_string(),
             );
         }
-        json_request(request, body).expect("method, path and headers are well formed")
+        let what = "an argument or a credential does not fit into an HTTP request";
+        json_request(request, body).map_err(ClientError::because(what))
     }
 
     /// Sends a request. Returns the status and the response body, which is null if empty.
@@ -274,9 +282,9 @@ impl Client {
         path: &str,
         body: Option<Value>,
     ) -> Result<(u16, Value), ClientError> {
-        let body = body.unwrap_or_default();
+        let request = self.request(&method, path, &body.unwrap_or_default())?;
         let exchange = async {
-            let response = Box::pin(self.exchange(|| self.request(&method, path, &body))).await?;
+            let response = Box::pin(self.exchange(request)).await?;
             if response.status == 401 {
                 self.was_refused.store(true, Ordering::Relaxed);
             }
@@ -312,7 +320,7 @@ impl Client {
         path: &str,
         body: &Value,
     ) -> Result<(u16, Value), ClientError> {
-        let request = self.request(&method, path, body);
+        let request = self.request(&method, path, body)?;
         let exchange = async {
             let response = self.start(limit, request).await?;
             let response = timeout(LIMIT, self.http.read(response)).await??;
@@ -352,7 +360,7 @@ impl Client {
         body: &Value,
         mut on_lines: impl FnMut(&[u8]) -> Result<(), Cause>,
     ) -> Result<(u16, Value), ClientError> {
-        let request = self.request(&method, path, body);
+        let request = self.request(&method, path, body)?;
         // A list of machines must be sent and read first, so each MiB gets the time of a request.
         let mebibytes = request.body().size_hint().lower() >> 20;
         let limit = pause + LIMIT * u32::try_from(mebibytes).unwrap_or_default();
@@ -388,7 +396,7 @@ impl Client {
             let what = format!("{} already exists", file.display());
             return Err(ClientError::new(what));
         }
-        let request = self.request(&Method::GET, path, &Value::Null);
+        let request = self.request(&Method::GET, path, &Value::Null)?;
         let response = self.start(LIMIT, request).await;
         let response = response.map_err(ClientError::because(format!(
             "{} did not respond",
@@ -418,7 +426,8 @@ impl Client {
             out.flush().await?;
             if !is_pipe {
                 out.sync_all().await?;
-                fs::rename(&draft, file).await?;
+                let file = file.to_owned();
+                spawn_blocking(move || rename_durably(&draft, &file)).await??;
             }
             Ok::<_, Cause>(bytes)
         };
@@ -437,6 +446,20 @@ mod tests {
     use super::*;
     use tokio::io::AsyncReadExt as _;
     use tokio::net::TcpListener;
+
+    #[tokio::test]
+    async fn a_path_or_a_token_that_http_cannot_carry_is_an_error() {
+        let mut client = Client::new(Vec::new());
+        let long_path = format!("/v1/nodes/{}", "n".repeat(70_000));
+        assert!(
+            client
+                .request(&Method::GET, &long_path, &Value::Null)
+                .is_err()
+        );
+        assert!(client.request(&Method::GET, "/v1", &Value::Null).is_ok());
+        client.authenticate("two\nlines");
+        assert!(client.request(&Method::GET, "/v1", &Value::Null).is_err());
+    }
 
     #[tokio::test]
     async fn a_list_that_is_too_large_gets_an_error_with_the_remedy() {

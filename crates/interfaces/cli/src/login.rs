@@ -179,7 +179,7 @@ impl Login {
         file.parent().map(fs::create_dir_all).transpose()?;
         let draft = file.with_extension(format!("{}.part", std::process::id()));
         create_private(&draft, &serde_json::to_string_pretty(&self)?)?;
-        fs::rename(draft, file)
+        baton_config::durable::rename_durably(&draft, file)
     }
 }
 

@@ -83,8 +83,6 @@ pub(super) fn make(layout: &Layout, is_stale: bool, now: WallMs) -> anyhow::Resu
         .args(is_stale.then_some("--stale"));
     services::stream(&mut command, "the records", append)?;
     writer.commit()?;
-    // The new name must be on disk before an old backup goes.
-    lock.sync_all()?;
     report("wrote", &path);
     if let Some(kept) = site.backups {
         // A former site on this host has left backups with another key.

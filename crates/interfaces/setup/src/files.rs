@@ -2,6 +2,7 @@
 
 use crate::layout::Layout;
 use anyhow::Context as _;
+use baton_config::durable::rename_durably;
 use baton_terminal::output;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
@@ -61,7 +62,7 @@ impl Draft {
     pub(super) fn commit(self) -> anyhow::Result<()> {
         let draft = self.path.with_added_extension("part");
         let done = self.file.sync_all();
-        done.and_then(|()| fs::rename(draft, &self.path))
+        done.and_then(|()| rename_durably(&draft, &self.path))
             .with_context(|| cannot_write(&self.path))
     }
 }

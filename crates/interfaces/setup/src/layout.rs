@@ -2,6 +2,7 @@
 
 use anyhow::{Context as _, ensure};
 use baton_cluster::identity::IDENTITY_FILE;
+use baton_config::durable::rename_durably;
 use baton_config::{Config, ConfigErrors, Environment};
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{PermissionsExt as _, chown};
@@ -208,7 +209,7 @@ pub(super) fn create_directory(
     fs::create_dir_all(&draft)
         .and_then(|()| chown(&draft, uid, gid))
         .and_then(|()| fs::set_permissions(&draft, Permissions::from_mode(mode)))
-        .and_then(|()| fs::rename(&draft, path))
+        .and_then(|()| rename_durably(&draft, path))
         .with_context(|| format!("could not create {}", path.display()))
 }
 
