@@ -231,7 +231,11 @@ fn each_admin_route_needs_a_login_with_its_role() {
                 ("GET", _)
                 | (
                     _,
-                    "operations/operation/cancel" | "bulk/off/preview" | "bulk/deploy/user-data",
+                    "operations/operation/cancel"
+                    | "bulk/off/preview"
+                    | "bulk/deploy/user-data"
+                    | "fleet"
+                    | "baselines",
                 ) => 0,
                 _ => 3,
             };

@@ -7,7 +7,7 @@
 use super::nodes::Node;
 use super::power::{pace_of, question_of};
 use super::status::{cells, columns, display_text};
-use super::{AdminClient, ClientError, parse, render, with_query};
+use super::{AdminClient, ClientError, parse, render};
 use crate::args::selector;
 use baton_admin_types as wire;
 use baton_admin_types::Impact;
@@ -144,7 +144,8 @@ impl AdminClient {
             runbook: runbook.map(str::to_owned),
             select: select.to_owned(),
         };
-        self.get(&with_query("/admin/v1/baselines", &query)).await
+        let path = "/admin/v1/baselines";
+        self.get_selection(path, path, &query).await
     }
 
     /// Returns one baseline, with the names of all its nodes.
@@ -213,8 +214,7 @@ impl AdminClient {
             select: select.into(),
             limit: None,
         };
-        let path = with_query("/admin/v1/bulk/deploy", &query);
-        let preview: wire::BulkPreview = self.fetch(&path).await?;
+        let preview = self.bulk_preview("/admin/v1/bulk/deploy", &query).await?;
         Ok((preview.skipped > 0).then(|| preview.names.into_iter().collect()))
     }
 

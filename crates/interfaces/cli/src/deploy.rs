@@ -5,7 +5,7 @@ use super::args::{Output, names};
 use super::batch::describe;
 use super::power::pace_of;
 use super::status::columns;
-use super::{AdminClient, ClientError, with_query};
+use super::{AdminClient, ClientError};
 use crate::args::selector;
 use baton_admin_types as wire;
 use baton_admin_types::Impact;
@@ -251,7 +251,7 @@ impl AdminClient {
                 "`{number}` counts as a node; for minutes, write `--wait={number}`"
             ));
         }
-        let preview: wire::BulkPreview = self.fetch(&with_query(PATH, &query)).await?;
+        let preview = self.bulk_preview(PATH, &query).await?;
         if let Some(warning) = &preview.warning {
             warn(warning);
         }

@@ -285,6 +285,34 @@ impl AdminClient {
         parse(&self.post(path, json!(request)).await?)
     }
 
+    /// Sends a `GET` whose query has a selector, or a `POST` to `long_path` if that is too long.
+    async fn get_selection(
+        &self,
+        path: &str,
+        long_path: &str,
+        query: &impl Serialize,
+    ) -> Result<Value, ClientError> {
+        /// hyper refuses longer URLs.
+        const URL_BYTES_MAX: usize = 65_000;
+        match with_query(path, query) {
+            url if url.len() <= URL_BYTES_MAX => self.get(&url).await,
+            _ => self.post(long_path, json!(query)).await,
+        }
+    }
+
+    /// Returns the preview of the bulk action at `path`.
+    async fn bulk_preview(
+        &self,
+        path: &str,
+        query: &impl Serialize,
+    ) -> Result<wire::BulkPreview, ClientError> {
+        parse(
+            &self
+                .get_selection(path, &format!("{path}/preview"), query)
+                .await?,
+        )
+    }
+
     /// Formats a report with `render`, or as JSON, which keeps the fields of later versions.
     async fn report<T: DeserializeOwned>(
         &self,

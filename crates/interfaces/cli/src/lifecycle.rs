@@ -1,13 +1,13 @@
 //! The commands for a machine after its first day: maintenance, release, rescue, abort, adopt,
 //! edit, retire and remove. Each previews a bulk action, asks, and follows it.
 
+use super::ClientError;
 use super::args::{AdminArgs, FormatArgs, names};
 use super::batch::{describe, end_dry_run, refusals};
 use super::power::{pace_of, question_of};
 use super::render;
 use super::screen::{ask_hidden, password_in};
 use super::status::display_text;
-use super::{ClientError, with_query};
 use crate::args::selector;
 use baton_admin_types as wire;
 use baton_admin_types::Impact;
@@ -335,7 +335,7 @@ impl Selection {
             select: select.clone(),
             limit,
         };
-        let mut preview: wire::BulkPreview = operator.fetch(&with_query(&path, &query)).await?;
+        let mut preview = operator.bulk_preview(&path, &query).await?;
         preview.warning.as_deref().inspect(|text| warn(text));
         if preview.matching == 0 {
             return Err(ClientError::new(format!("no node matches `{select}`")));

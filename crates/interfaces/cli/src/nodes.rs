@@ -1,7 +1,7 @@
 //! Finds the nodes that match a selector (names, patterns and filters), and lists their states.
 
 use super::status::columns;
-use super::{AdminClient, ClientError, with_query};
+use super::{AdminClient, ClientError, parse};
 use baton_admin_types as wire;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -95,7 +95,8 @@ impl AdminClient {
             select: select.to_owned(),
             limit: None,
         };
-        let fleet: wire::Fleet = self.fetch(&with_query("/admin/v1/fleet", &query)).await?;
+        let path = "/admin/v1/fleet";
+        let fleet: wire::Fleet = parse(&self.get_selection(path, path, &query).await?)?;
         if let Some(warning) = &fleet.warning {
             warn(warning);
         }

@@ -8,7 +8,7 @@
 use super::args::{Output, names};
 use super::batch::{Outcome, end_dry_run, refusals};
 use super::status::display_text;
-use super::{AdminClient, ClientError, with_query};
+use super::{AdminClient, ClientError};
 use crate::args::selector;
 use baton_admin_types as wire;
 use baton_admin_types::Impact;
@@ -16,9 +16,6 @@ use baton_model::node::power::PowerRequest;
 use clap::ValueEnum as _;
 use clap_complete::engine::ArgValueCompleter;
 use std::io::IsTerminal as _;
-
-/// A longer selector goes into the body of a request, because hyper refuses such URLs.
-const URL_BYTES_MAX: usize = 65_000;
 
 /// The power actions of `baton power`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -55,6 +52,7 @@ pub struct PowerArgs {
     action: PowerAction,
     /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as `rack=r12`
     /// or `power=off`. baton skips a node in maintenance unless you give the node's exact name.
+    /// A start of several names skips those in a user's maintenance or with a leak, unless all are.
     #[arg(required = true, value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
     select: Vec<String>,
     /// List the selected machines, and change nothing.
@@ -210,10 +208,7 @@ impl AdminClient {
             skip_unknown: args.skip_protected,
             keep_data: false,
         };
-        let mut preview: wire::BulkPreview = match with_query(&path, &query) {
-            url if url.len() <= URL_BYTES_MAX => self.fetch(&url).await?,
-            _ => self.call(&format!("{path}/preview"), &query).await?,
-        };
+        let mut preview = self.bulk_preview(&path, &query).await?;
         let body = || wire::BulkRequest {
             without_majority: args.without_majority,
             skip_protected: args.skip_protected,

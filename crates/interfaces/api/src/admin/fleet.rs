@@ -5,7 +5,7 @@ use super::error::AdminError;
 use super::reported::Reported;
 use super::select::Matcher;
 use super::trouble::{Finding, findings};
-use super::typed::{JsonReply, JsonResult};
+use super::typed::{JsonBody, JsonReply, JsonResult};
 use super::{Admin, AdminState};
 use crate::cluster::scan::blocking;
 use axum::extract::{Query, State};
@@ -128,6 +128,15 @@ pub(super) async fn list(
 ) -> JsonResult<wire::Fleet> {
     let reported = Reported::recent(&admin).await;
     blocking(|| Ok(JsonReply::of(&columns(&admin, &reported, &query)?)))
+}
+
+/// `POST /admin/v1/fleet`
+pub(super) async fn list_by_body(
+    admin: AdminState,
+    body: JsonBody<SelectQuery>,
+) -> JsonResult<wire::Fleet> {
+    let query = body.parse(r#"{"select": "<selector>"}"#)?;
+    list(admin, Query(query)).await
 }
 
 fn columns(

@@ -8,7 +8,7 @@ mod wanted;
 use self::wanted::BaselineValue;
 use super::error::AdminError;
 use super::select::Matcher;
-use super::typed::{JsonReply, JsonResult};
+use super::typed::{JsonBody, JsonReply, JsonResult};
 use super::{Admin, AdminState};
 use crate::cluster::scan::blocking;
 use axum::extract::{Query, State};
@@ -196,6 +196,15 @@ pub(super) async fn list(
     Query(query): Query<wire::BaselineQuery>,
 ) -> JsonResult<wire::Baselines> {
     blocking(|| report(&admin, query))
+}
+
+/// `POST /admin/v1/baselines`
+pub(super) async fn list_by_body(
+    admin: AdminState,
+    body: JsonBody<wire::BaselineQuery>,
+) -> JsonResult<wire::Baselines> {
+    let query = body.parse(r#"{"select": "<selector>"}"#)?;
+    list(admin, Query(query)).await
 }
 
 fn report(admin: &Admin, query: wire::BaselineQuery) -> JsonResult<wire::Baselines> {
