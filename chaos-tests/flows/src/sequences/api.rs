@@ -22,6 +22,7 @@ use baton_model::object::allocation::AllocationCriteria;
 use baton_model::port::node::NodeRequest;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use std::time::Duration;
 
 const KEY: &str =
     "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIH8fdzXMIXm2CKsgpwcdHQoxTj1TpmKBNI8yQYsmyQkE";
@@ -109,6 +110,11 @@ impl Site<'_> {
             }
             Event::SmallLeak => world.machine.set_leak(true),
             Event::Quirk(quirk) => world.machine.quirk = Some(quirk),
+            Event::DroppedStops => world.machine.dropped_stops = 12,
+            Event::Silence(seconds) => {
+                let end = world.now + Duration::from_secs(seconds);
+                world.machine.silence_until(end);
+            }
             Event::Hang => world.machine.hangs = true,
             Event::MovedAddress => self.move_address(),
             Event::NewMainboard { in_maintenance } => self.replace_mainboard(in_maintenance),
@@ -218,6 +224,7 @@ impl Site<'_> {
                 request,
                 deploy,
                 is_for_reboot: event == Event::FenceReboot,
+                is_mixed_list: false,
             },
         );
         self.run(event, operation);

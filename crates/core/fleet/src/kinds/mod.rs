@@ -17,7 +17,7 @@ pub(crate) mod rescue;
 pub(crate) mod retire;
 mod sync;
 
-pub use power::skip_reason;
+pub use power::{is_mixed_list, skip_reason, skip_reason_in_list};
 
 use crate::kind::Failure;
 use crate::runner::Runner;
@@ -94,6 +94,8 @@ pub struct Arguments {
     pub deploy: Option<deploy::Deploy>,
     /// Whether a fence is the first half of a reboot.
     pub is_for_reboot: bool,
+    /// What [`is_mixed_list`] has returned when the nodes were selected.
+    pub is_mixed_list: bool,
 }
 
 /// Whether a selector has the name or the UUID of a node, alone or in a list.
@@ -174,15 +176,23 @@ impl Action {
             request,
             deploy,
             is_for_reboot,
+            is_mixed_list,
         } = arguments;
         let reason = &request.reason;
         let names = |name: &str| request.select.split_whitespace().any(|word| word == name);
         let is_named = || runner.record(node).map(|record| names(&record.label()));
         match self {
             Self::Power(power) => {
+                let selection = if request.skip_protected || !is_named()? {
+                    power::Selection::Matched
+                } else if *is_mixed_list {
+                    power::Selection::Listed
+                } else {
+                    power::Selection::Named
+                };
                 let kind = power::Power {
                     request: power,
-                    is_named: is_named()? && !request.skip_protected,
+                    selection,
                 };
                 runner.run(node, &kind).await
             }

@@ -72,10 +72,11 @@ fn parse(word: &str) -> Result<Action, AdminError> {
     })
 }
 
-/// Whether this is the path of a power action, which Slurm can request for a whole fleet.
+/// Whether this is the path of a bulk action that takes the names of a whole fleet. A deployment
+/// does not, because the size of its request also limits its user data.
 pub(super) fn takes_many_names(path: &str) -> bool {
     let word = path.strip_prefix("/admin/v1/bulk/");
-    word.is_some_and(|word| matches!(parse(word), Ok(Action::Power(_))))
+    word.is_some_and(|word| parse(word).is_ok_and(|action| action != Action::Deploy))
 }
 
 /// The nodes that an action affects, sorted by name.
@@ -85,6 +86,8 @@ struct Plan {
     skipped: usize,
     warning: Option<String>,
     confirmed: Confirmation,
+    /// See [`kinds::is_mixed_list`].
+    is_mixed_list: bool,
 }
 
 impl Plan {
@@ -102,11 +105,15 @@ impl Plan {
         let (mut nodes, mut warning) =
             selected_in(admin, records, select, action.impact(), skips_unknown)?;
         let all = nodes.len();
+        let mut is_mixed_list = false;
         if let Action::Power(request) = action {
+            is_mixed_list = blocking(|| kinds::is_mixed_list(records, select, request));
             let words: HashSet<&str> = select.split_whitespace().collect();
             nodes.retain(|node| match kinds::skip_reason(request, node) {
                 Some(reason) if words.contains(&*node.label()) => {
-                    warning.get_or_insert_with(|| format!("{}: {}", node.label(), reason.text));
+                    let skipped = kinds::skip_reason_in_list(node).filter(|_| is_mixed_list);
+                    let text = skipped.unwrap_or(reason).text;
+                    warning.get_or_insert_with(|| format!("{}: {text}", node.label()));
                     true
                 }
                 reason => reason.is_none(),
@@ -122,6 +129,7 @@ impl Plan {
             confirmed: records.confirm(nodes.iter().map(Arc::as_ref), admin.ports.env.clock.wall()),
             nodes,
             warning,
+            is_mixed_list,
         })
     }
 
@@ -333,6 +341,7 @@ pub(super) async fn run(
                 request,
                 deploy,
                 is_for_reboot: query.reboot,
+                is_mixed_list: plan.is_mixed_list,
             },
         );
         if let Some(nodes) = may_act_alone {
