@@ -1,10 +1,13 @@
 //! Generates `baton.toml`, and carries an operator's edits of it over to invited conductors.
 
-use crate::files;
+use crate::files::{self, Files};
 use crate::layout::Layout;
 use crate::site::{Edit, Site};
+use anyhow::{Context as _, ensure};
+use baton_config::{Config, Environment};
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
+use std::path::Path;
 use toml::{Table, Value};
 
 /// Options that describe one conductor. Edits of them are not carried over.
@@ -147,7 +150,7 @@ deploy_logs_local_path = "{data}/agent-logs"
     )
 }
 
-/// Returns the text of `baton.toml`. It has comments unless edits came with the invitation.
+/// Returns the text of `baton.toml`. It has comments unless the site has edits.
 pub(super) fn render(site: &Site, layout: &Layout) -> anyhow::Result<String> {
     let text = template(site, layout);
     if site.edits.is_empty() {
@@ -164,6 +167,50 @@ pub(super) fn render(site: &Site, layout: &Layout) -> anyhow::Result<String> {
         }
     }
     Ok(sections.to_string())
+}
+
+/// Returns the options in the file of `--options`.
+pub(super) fn read_edits(file: &Path) -> anyhow::Result<Vec<Edit>> {
+    // The parser's message could quote a password.
+    let sections = files::read(file)?.parse::<Table>().ok();
+    let sections = sections.with_context(|| {
+        let file = file.display();
+        format!("{file} is not valid TOML; `baton config check {file}` names the line")
+    })?;
+    let mut edits = Vec::new();
+    for (section, options) in &sections {
+        let options = options
+            .as_table()
+            .with_context(|| format!("`{section}` in {} is in no section", file.display()))?;
+        edits.extend(options.iter().map(|(key, value)| Edit {
+            section: section.clone(),
+            key: key.clone(),
+            value: Some(value.clone()),
+        }));
+    }
+    Ok(edits)
+}
+
+/// Checks that `text`, which has the file `options` in it, is a valid configuration, and that no
+/// edit is lost if it replaces `baton.toml`.
+pub(super) fn check_replacement(
+    text: &str,
+    options: &Path,
+    files: &Files<'_>,
+    layout: &Layout,
+) -> anyhow::Result<()> {
+    let name = format!("baton.toml with {}", options.display());
+    Config::parse(&name, text, &Environment::of_process())?;
+    let config = layout.config();
+    if files.is_edited(&config)? {
+        let found = files::read(&config)?.parse::<Table>().ok();
+        ensure!(
+            found == Some(text.parse()?),
+            "{} has changes that would be lost. Add those that you need to the options, move that file away, and try again",
+            config.display()
+        );
+    }
+    Ok(())
 }
 
 /// Returns what the operator has changed in this conductor's `baton.toml`.

@@ -36,7 +36,7 @@ pub(super) struct Header {
     key: String,
     pub(super) users: Option<String>,
     clouds: Option<String>,
-    /// Size and SHA-256 of each of [`Site::agent_files`].
+    /// Size and SHA-256 of each of [`Site::agent_files`], or only of the first ones.
     agent: Vec<(u64, String)>,
     /// Since 0.4.0, like the following.
     authority: Option<Issued>,
@@ -216,6 +216,7 @@ pub(super) fn is_below(path: &Path) -> bool {
 pub(super) fn write_all(
     invited: &[String],
     site: &Site,
+    has_agent: bool,
     layout: &Layout,
     now: WallMs,
 ) -> anyhow::Result<()> {
@@ -229,7 +230,7 @@ pub(super) fn write_all(
         if invited.contains(conductor) {
             let name = &conductor.name;
             let path = PathBuf::from(format!("{name}.invitation"));
-            write(&path, position, site, layout, now)?;
+            write(&path, position, site, has_agent, layout, now)?;
             report("wrote", &path);
             text += &format!("  {name}$ baton setup --join {name}.invitation\n");
         }
@@ -242,6 +243,7 @@ fn write(
     path: &Path,
     position: usize,
     inviter: &Site,
+    has_agent: bool,
     layout: &Layout,
     now: WallMs,
 ) -> anyhow::Result<()> {
@@ -256,6 +258,9 @@ fn write(
     let issued = credentials::issue(site.own(), layout, now)?;
     let mut draft = Draft::new(path, Readers::Nobody, layout)?;
     let mut header = Header::new(site, issued, inviter, layout)?;
+    if !has_agent {
+        header.agent.clear();
+    }
     header.log_index = services::status(layout).unwrap_or_default()["applied"]
         .as_u64()
         .unwrap_or(0);
@@ -279,7 +284,7 @@ impl Header {
             let sha256 = ramdisk::sha256_of(path)?;
             anyhow::Ok((path.metadata()?.len(), sha256))
         };
-        let agent = site.agent_files(layout);
+        let agent = site.present_agent_files(layout);
         let former = files::read_optional(&layout.former_cas())?;
         Ok(Self {
             site,

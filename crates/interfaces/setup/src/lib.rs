@@ -56,7 +56,7 @@ const INVITATION_OPTIONS: [&str; 6] = [
 ];
 
 /// The other options that change a conductor.
-const CHANGES: [&str; 12] = [
+const CHANGES: [&str; 14] = [
     "dhcp",
     "gateway",
     "dns",
@@ -66,6 +66,8 @@ const CHANGES: [&str; 12] = [
     "invite",
     "join",
     "update_agent",
+    "no_agent",
+    "options",
     "renew",
     "keep_backups",
     "restore",
@@ -134,6 +136,14 @@ pub struct SetupArgs {
     /// else from the default URL.
     #[arg(long, conflicts_with = "join")]
     update_agent: bool,
+    /// Download no deploy agent until you give `--update-agent` or `--kernel`. With `--invite`,
+    /// also leave the deploy agent out of the invitations.
+    #[arg(long, conflicts_with_all = ["kernel", "ramdisk", "update_agent", "join", "restore"])]
+    no_agent: bool,
+    /// Put the options of this TOML file into `baton.toml`, in place of those of an earlier
+    /// `--options` or of the invitation. Setup fails if `baton.toml` has other changes of yours.
+    #[arg(long, value_name = "FILE", conflicts_with = "restore")]
+    options: Option<PathBuf>,
     /// Give this conductor a new certificate. The conductor needs no restart.
     #[arg(long, conflicts_with = "join")]
     renew: bool,
@@ -304,6 +314,10 @@ impl SetupArgs {
             }
         }
         site.virtual_media |= self.virtual_media;
+        site.is_agent_optional |= self.no_agent;
+        if let Some(file) = &self.options {
+            site.edits = configuration::read_edits(file)?;
+        }
         for text in &self.invite {
             site.add(text.parse()?)?;
         }
@@ -347,12 +361,19 @@ pub async fn run(
         invitation.check_not_ended(&layout).await?;
     }
     let boot = dnsmasq::plan(&site, &layout)?;
+    let mut files = Files::open(&layout)?;
+    let text = configuration::render(&site, &layout)?;
+    if let Some(options) = &args.options {
+        configuration::check_replacement(&text, options, &files, &layout)?;
+    }
     match &mut invitation {
         Some(invitation) => invitation.unpack_ramdisk(&layout)?,
         None => {
             let again = site.agent_sources.clone().filter(|_| args.update_agent);
             let (given, branch) = (args.agent(X86_64).or(again), site.agent_branch.as_deref());
-            ramdisk::provide(&layout, given, branch, args.update_agent).await?;
+            if given.is_some() || args.update_agent || !site.is_agent_optional {
+                ramdisk::provide(&layout, given, branch, args.update_agent).await?;
+            }
             let again = site.arm_agent_sources.clone().filter(|_| args.update_agent);
             if let Some(given) = args.agent(ARM64).or(again) {
                 ramdisk::install(&layout, layout.arm_agent(), given, Proxy::of_process).await?;
@@ -362,8 +383,10 @@ pub async fn run(
 
     // Up to here, the operator can still correct every option.
     site.save(&layout)?;
-    let mut files = Files::open(&layout)?;
-    let text = configuration::render(&site, &layout)?;
+    if args.options.is_some() && files.is_edited(&layout.config())? {
+        // The file has these options already. From now on it no longer counts as edited.
+        files.replace(&layout.config(), &text, Readers::Conductor)?;
+    }
     let is_changed = files.update(&layout.config(), &text, Readers::Conductor)?;
     if let Some(invitation) = &invitation {
         invitation.unpack_credentials(&site, &mut files, &layout)?;
@@ -402,7 +425,7 @@ pub async fn run(
     let is_scheduled = services::schedule_backups(site.backups.is_some(), &layout).await;
     if !args.invite.is_empty() {
         services::start(&layout, boot.is_some(), false).await?;
-        return invitation::write_all(&args.invite, &site, &layout, clock.wall());
+        return invitation::write_all(&args.invite, &site, !args.no_agent, &layout, clock.wall());
     }
     // Before the start, which fails if SELinux denies dnsmasq its files.
     config
@@ -481,17 +504,24 @@ fn summary(
         true => format!("{}/dashboard", site.api_url()),
         false => format!("http://{}, on this host only", config.admin.listen),
     };
+    let [_, ramdisk] = layout.agent();
+    let agent = match ramdisk.exists() {
+        true => format!(
+            "ramdisk with SHA-256 {:.12}; --update-agent gets it again",
+            sha256_of(&ramdisk)?
+        ),
+        false => "none; get one with --update-agent, or with --kernel and --ramdisk".to_owned(),
+    };
     let mut text = format!(
         "\nconductor     {}\n\
          API           {}, user admin, password in {}\n\
          dashboard     {dashboard}\n\
          network boot  {boot}\n\
-         deploy agent  ramdisk with SHA-256 {:.12}; --update-agent gets it again\n\
+         deploy agent  {agent}\n\
          backups       {backups}\n",
         site.own().name,
         site.api_url(),
         clouds.display(),
-        sha256_of(&layout.agent()[1])?,
     );
     if site.backups.is_some() {
         text += &format!(

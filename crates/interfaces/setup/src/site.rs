@@ -3,6 +3,7 @@
 use crate::files::{self, Readers};
 use crate::layout::{self, Layout};
 use anyhow::{Context as _, bail, ensure};
+use baton_terminal::output;
 use ipnet::Ipv4Net;
 use serde::{Deserialize, Serialize};
 use std::net::Ipv4Addr;
@@ -159,7 +160,7 @@ pub(super) struct Site {
     pub(super) gateway: Option<Ipv4Addr>,
     pub(super) dns: Vec<Ipv4Addr>,
     pub(super) virtual_media: bool,
-    /// What came with the invitation or the backup.
+    /// What came with `--options`, the invitation or the backup.
     pub(super) edits: Vec<Edit>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) relays: Vec<Relay>,
@@ -188,6 +189,9 @@ pub(super) struct Site {
     /// The same with `--architecture aarch64`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) arm_agent_sources: Option<[String; 2]>,
+    /// Whether setup goes on without a deploy agent that is missing, as `--no-agent` has asked.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub(super) is_agent_optional: bool,
     /// How many daily backups are kept. `None` if none are scheduled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) backups: Option<NonZeroU16>,
@@ -217,6 +221,7 @@ impl Site {
             agent_branch: Some(STABLE_BRANCH.to_owned()),
             agent_sources: None,
             arm_agent_sources: None,
+            is_agent_optional: false,
             backups: NonZeroU16::new(BACKUPS_KEPT),
             is_restoring: false,
         }
@@ -258,6 +263,21 @@ impl Site {
             .iter()
             .flat_map(|_| layout.arm_agent());
         layout.agent().into_iter().chain(arm).collect()
+    }
+
+    /// The [`Self::agent_files`] for an invitation or a backup. If the agent is optional, they end
+    /// before the first one that is missing, because only its position identifies a file there.
+    pub(super) fn present_agent_files(&self, layout: &Layout) -> Vec<PathBuf> {
+        let mut files = self.agent_files(layout);
+        let missing = files.iter().position(|file| !file.exists());
+        if let Some(missing) = missing.filter(|_| self.is_agent_optional) {
+            output::warn(&format!(
+                "{} is missing; get the deploy agent with `baton setup --update-agent`",
+                files[missing].display()
+            ));
+            files.truncate(missing);
+        }
+        files
     }
 
     pub(super) fn own(&self) -> &Conductor {
