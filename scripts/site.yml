@@ -24,6 +24,7 @@ nav:
       - docs/how-to/dashboard.md
       - Set up a cluster:
           - docs/how-to/create-a-cluster.md
+          - docs/how-to/ansible.md
           - docs/how-to/kubernetes.md
           - docs/how-to/users.md
           - docs/how-to/authentication.md

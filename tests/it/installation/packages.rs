@@ -1,4 +1,4 @@
-//! Tests baton's package by installing it on three hosts with the Ansible role.
+//! Tests baton's package and the Ansible role, on hosts in namespaces.
 
 use crate::support::BATON;
 use std::fs::Permissions;
@@ -34,19 +34,36 @@ fn is_not_packaged(missing: &str) {
 mod nightly {
     use super::*;
 
+    /// Runs a script of the repository, and returns what it prints.
+    fn run(script: &str, argument: &str) -> String {
+        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join(script);
+        let ended = Command::new(script).arg(argument).output();
+        let ended = ended.expect("it starts");
+        let stdout = String::from_utf8_lossy(&ended.stdout).into_owned();
+        let stderr = String::from_utf8_lossy(&ended.stderr);
+        assert!(ended.status.success(), "{stdout}\n{stderr}");
+        stdout
+    }
+
+    /// Quicker: `options_from_a_file_replace_earlier_ones_and_lose_no_edit`.
+    #[test]
+    #[ignore = "needs root"]
+    fn the_second_run_of_the_playbook_restarts_what_the_first_has_left() {
+        run("tests/ansible/second-run", BATON);
+    }
+
+    /// Quicker: `a_rolling_upgrade_and_the_way_back`.
+    #[test]
+    #[ignore = "needs root"]
+    fn a_site_from_the_former_role_keeps_its_options_and_keys() {
+        run("tests/ansible/former-site", BATON);
+    }
+
     /// Quicker: `a_rolling_upgrade_and_the_way_back`.
     #[test]
     #[ignore = "needs root"]
     fn the_package_and_the_role_make_a_cluster_of_three_hosts() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let run = |script: &str, argument: &str| {
-            let ended = Command::new(root.join(script)).arg(argument).output();
-            let ended = ended.expect("it starts");
-            let stdout = String::from_utf8_lossy(&ended.stdout).into_owned();
-            let stderr = String::from_utf8_lossy(&ended.stderr);
-            assert!(ended.status.success(), "{stdout}\n{stderr}");
-            stdout
-        };
         let made = run("scripts/package", BATON);
         let package = made.lines().find(|line| line.ends_with(".deb"));
         assert!(made.contains(".rpm"), "{made}");
@@ -61,7 +78,7 @@ mod nightly {
         let files = list.arg("--contents").arg(root.join(package)).output();
         let files = files.expect("it starts").stdout;
         assert!(String::from_utf8_lossy(&files).contains("/usr/sbin/fence_baton -> ../bin/baton"));
-        let printed = run("tests/ansible/run", package);
+        let printed = run("tests/ansible/new-site", package);
         assert!(printed.contains("conductors  2 of 3 up"), "{printed}");
     }
 }

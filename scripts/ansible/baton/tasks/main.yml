@@ -16,62 +16,46 @@
     disable_gpg_check: true
   when: baton_package.endswith('.rpm')
 
-# The first host keeps the authority, so that it can issue certificates for new hosts later.
-- name: Issue a certificate
+# Also at those that --limit leaves out: a new host must never start a second site beside them.
+- name: Look at all hosts
   ansible.builtin.command:
-    cmd: baton cluster certs {{ inventory_hostname }} --out /etc/baton/authority
-    creates: /etc/baton/authority/{{ inventory_hostname }}.pem
-  delegate_to: "{{ baton_first }}"
-  throttle: 1
+    argv:
+      - sh
+      - -s
+      - "{{ hostvars[item].baton_options.cluster.data_dir | default(baton_options.cluster.data_dir) | default('/var/lib/baton') }}"
+    stdin: "{{ lookup('file', 'look.sh') }}"
+  loop: "{{ groups['baton'] }}"
+  delegate_to: "{{ item }}"
+  run_once: true
+  any_errors_fatal: true
+  register: baton_look
+  changed_when: false
+  check_mode: false
 
-- name: Read the certificate
-  ansible.builtin.slurp:
-    src: /etc/baton/authority/{{ item.from }}
-  loop:
-    - {from: ca.pem, to: ca.pem}
-    - {from: "{{ inventory_hostname }}.pem", to: host.pem}
-    - {from: "{{ inventory_hostname }}.key", to: host.key}
-  delegate_to: "{{ baton_first }}"
-  register: baton_files
-  no_log: true
+- name: Refuse hosts of two sites
+  ansible.builtin.fail:
+    msg: >-
+      `baton setup` has set up {{ baton_setup_hosts | join(', ') }}, but {{ baton_plain_hosts | join(', ') }} has files of a
+      site without it. Correct the inventory, or move /etc/baton and the data directory away on the hosts that are to be new.
+  when: baton_setup_hosts | length > 0 and baton_plain_hosts | length > 0
 
-- name: Write the certificate
-  ansible.builtin.copy:
-    content: "{{ item.content | b64decode }}"
-    dest: /etc/baton/{{ item.item.to }}
-    owner: baton
-    mode: "0400"
-  loop: "{{ baton_files.results }}"
-  no_log: true
+- name: Find out whether the site does without `baton setup`
+  ansible.builtin.set_fact:
+    baton_is_plain: "{{ baton_plain_hosts | length > 0 or (baton_setup_hosts | length == 0 and not baton_fits_setup | bool) }}"
+  run_once: true
 
 - name: Write the users of the API
   ansible.builtin.copy:
-    content: "{{ baton_users | join('\n') }}\n"
+    content: "{{ (([] if baton_is_plain else ['# Written by Ansible.']) + baton_users) | join('\n') }}\n"
     dest: /etc/baton/htpasswd
     owner: baton
     mode: "0400"
   no_log: true
+  # Otherwise the file is that of `baton setup`, with the user `admin`.
+  when: baton_is_plain or baton_users | length > 0 or baton_hosts_with_users | length > 0
 
-- name: Write the configuration
-  ansible.builtin.template:
-    src: baton.toml
-    dest: /etc/baton/baton.toml
-    owner: baton
-    mode: "0400"
-    validate: baton config check %s
-
-- name: Look for data of a cluster
-  ansible.builtin.stat:
-    path: "{{ baton_all_options.cluster.data_dir | default('/var/lib/baton') }}/member.json"
-  register: baton_member
-
-# Never beside data on another host: that would be a second cluster.
-- name: Create the cluster
-  ansible.builtin.command: runuser -u baton -- baton cluster init --config /etc/baton/baton.toml
-  when:
-    - inventory_hostname == baton_first
-    - groups['baton'] | map('extract', hostvars, ['baton_member', 'stat', 'exists']) | select | length == 0
-  changed_when: true
+- name: Set up the site
+  ansible.builtin.include_tasks: "{{ 'plain.yml' if baton_is_plain else 'setup.yml' }}"
 
 - name: Start baton
   ansible.builtin.systemd_service: {name: baton, state: started, enabled: true, daemon_reload: true}
