@@ -7,7 +7,9 @@ use crate::plan::{Plan, Subset};
 use crate::trace::short;
 use crate::world::World;
 use crate::world::admin::Response;
-use baton_flows::judge::{Request, Sender, Ticket};
+use crate::world::nemesis::RECOVERY_MS;
+use crate::world::net::Host;
+use baton_flows::judge::{Excuse, Request, Sender, Ticket};
 use baton_flows::machine::{Quirk, Switching};
 use baton_flows::rng::Rng;
 use baton_model::node::power::PowerRequest;
@@ -61,6 +63,9 @@ pub(crate) fn names() -> Vec<&'static str> {
 struct Open {
     ticket: Ticket,
     is_bulk: bool,
+    /// The conductor that has got the request.
+    host: Host,
+    sent_at: u64,
     response: Response,
 }
 
@@ -121,6 +126,11 @@ impl Protections {
     pub(crate) fn tick(&mut self, world: &World) {
         let (now, random) = (world.now(), &mut self.random);
         for user in &mut self.users {
+            if user.is_reached_by_fault(world) {
+                world.fleet().with(user.node.id, |machine| {
+                    machine.disturb(now + RECOVERY_MS, Excuse::FailedConductor);
+                });
+            }
             user.take_responses(world);
             let waits = !user.open.is_empty() && now < user.gives_up_at;
             if waits || now < user.next_at || !world.clients_work {
@@ -140,6 +150,31 @@ impl Protections {
 }
 
 impl User {
+    /// Whether a fault reaches the majority, the leader, the node's conductor, or a conductor that
+    /// serves a request of this user.
+    fn is_reached_by_fault(&self, world: &World) -> bool {
+        let is_failing = |host: Host| world.nemesis.is_failing(host, world.now());
+        let hosts = world.hosts();
+        let failing = hosts.iter().filter(|host| is_failing(**host)).count();
+        if failing == 0 {
+            return false;
+        }
+        let leader = world.leader().filter(|host| !is_failing(*host));
+        let Some(leader) = leader.and_then(|host| world.conductors().remove(&host)) else {
+            return true;
+        };
+        let state = leader.state.read();
+        let Some(node) = state.node(self.node.id) else {
+            return true;
+        };
+        let has_failed = |conductor| world.oracle().host_of(conductor).is_none_or(is_failing);
+        let holder = node.intent.as_ref().map(|lock| lock.holder);
+        failing * 2 >= hosts.len()
+            || state.owner(node).is_none_or(has_failed)
+            || holder.is_some_and(has_failed)
+            || self.open.iter().any(|request| is_failing(request.host))
+    }
+
     fn take_responses(&mut self, world: &World) {
         let name = self.node.name.as_deref().unwrap_or_default();
         for one in self.open.extract_if(.., |one| one.response.has_ended()) {
@@ -147,12 +182,14 @@ impl User {
                 .response
                 .status()
                 .is_some_and(|status| status.is_client_error());
+            let was_disturbed =
+                |machine: &mut FlowMachine| machine.was_disturbed_after(one.sent_at);
             let ending = match one.response.result_of(name).filter(|_| one.is_bulk) {
                 Some((_, true)) => Ending::Succeeded,
                 _ if is_refused => Ending::Refused,
                 None if !one.is_bulk && one.response.is_accepted() => Ending::Succeeded,
                 // The failure of an operation can be a request without a response.
-                _ if world.nemesis.is_disturbing(world.now()) => Ending::Lost,
+                _ if world.fleet().with(self.node.id, was_disturbed) => Ending::Lost,
                 _ => Ending::Failed,
             };
             let end = |machine: &mut FlowMachine| {
@@ -217,6 +254,8 @@ impl User {
         self.open.push(Open {
             ticket,
             is_bulk: matches!(event, Event::Bulk(_)),
+            host,
+            sent_at: world.now(),
             response: world.http(host, &line, &body),
         });
     }

@@ -183,7 +183,7 @@ fn settle(world: &mut World, protections: &mut Protections) {
     let mut is_quiet = |world: &mut World| {
         protections.tick(world);
         let is_judged =
-            |one: &FlowMachine| one.violated_at.is_some() || one.final_verdict().is_ok();
+            |one: &FlowMachine| one.violated_at.is_some() || one.final_judge().verdict().is_ok();
         unhealed(world).is_empty()
             && world.users.are_idle()
             && protections.are_idle()
@@ -216,7 +216,9 @@ fn report(world: &World, plan: Plan, violations: Vec<Violation>) -> Report {
     }
     let machines = world.farm().machines();
     let mut excuses = Excuses::default();
-    world.fleet().each(|one| excuses.extend(one.excuses()));
+    world
+        .fleet()
+        .each(|one| excuses.extend(one.final_judge().take_excuses()));
     Report {
         plan,
         violations,

@@ -7,7 +7,7 @@ use crate::oracle::Oracle;
 use crate::trace::{Trace, short};
 use crate::world::net::Host;
 use baton_flows::invariants::{Checker, Invariant, UnrecordedStop, Violation};
-use baton_flows::judge::{Excuse, Excuses, Guarantee, Judge, Shown, Ticket};
+use baton_flows::judge::{Excuse, Judge, Shown, Ticket};
 use baton_flows::machine::{Account, Durations, Edge, Event, INSTALL_STEPS, Machine, System};
 use baton_flows::rng::Rng;
 use baton_flows::{nodes, requests};
@@ -37,6 +37,9 @@ const DURATIONS: Durations = Durations {
 /// The time for the first command of a stop in a healthy cluster: a few commits, and the pause
 /// between two commands to one BMC.
 const AT_ONCE: Duration = Duration::from_secs(4);
+
+/// How long a conductor waits for the response to a call that a silent BMC has lost.
+const LOST_CALL_MS: u64 = 4000;
 
 /// How long a command can be on its way after a response: the rest of a lease, during which its
 /// conductor may not know of that response, and the slowest packet.
@@ -115,7 +118,8 @@ pub struct FlowMachine {
     /// When the judge has found a violation.
     pub(crate) violated_at: Option<u64>,
     tickets: Ticket,
-    pub(super) is_silent: bool,
+    /// Until when a fault excuses a late command, and which kind of fault.
+    disturbance: (u64, Excuse),
     /// Whether the last call to its BMC has made the reads for a job.
     pub(super) is_prepared: bool,
     /// The heartbeat that the machine's deploy agent is about to send.
@@ -189,7 +193,7 @@ impl FlowMachine {
             judge: Judge::new(is_on, Shown::from(&node), AT_ONCE),
             violated_at: None,
             tickets: 0,
-            is_silent: false,
+            disturbance: (0, Excuse::FailedConductor),
             is_prepared: false,
             heartbeat: None,
             requested: BTreeMap::new(),
@@ -233,6 +237,26 @@ impl FlowMachine {
         }
     }
 
+    /// Notes a fault that can delay commands to this machine until this time.
+    pub(crate) fn disturb(&mut self, until: u64, excuse: Excuse) {
+        self.disturbance = self.disturbance.max((until, excuse));
+    }
+
+    /// Whether a fault has reached the machine, or those who manage it, after this time.
+    pub(crate) const fn was_disturbed_after(&self, at: u64) -> bool {
+        self.disturbance.0 > at
+    }
+
+    /// Makes the BMC stop responding, or respond again.
+    pub(super) fn set_silent(&mut self, is_silent: bool) {
+        if is_silent {
+            self.machine.silence_until(Mono(u64::MAX));
+        } else if self.machine.is_silent() {
+            self.machine.silence_until(Mono(0));
+            self.disturb(self.trace.now() + LOST_CALL_MS, Excuse::OutOfReach);
+        }
+    }
+
     /// Tells the judge of a request, and returns its ticket.
     pub(crate) fn send(&mut self, request: baton_flows::judge::Request) -> Ticket {
         self.observe();
@@ -256,18 +280,11 @@ impl FlowMachine {
         }
     }
 
-    /// Returns the judge's verdict if the run ended now.
-    pub(crate) fn final_verdict(&self) -> Result<(), Guarantee> {
+    /// Returns the judge as it would be if the run ended now.
+    pub(crate) fn final_judge(&self) -> Judge {
         let mut judge = self.judge.clone();
         judge.at_rest();
-        judge.verdict()
-    }
-
-    /// Returns the excuses of [`Self::final_verdict`].
-    pub(crate) fn excuses(&self) -> Excuses {
-        let mut judge = self.judge.clone();
-        judge.at_rest();
-        judge.take_excuses()
+        judge
     }
 
     /// Returns each power-on and reset.
@@ -361,8 +378,9 @@ impl FlowMachine {
     }
 
     /// Follows the node's record, and advances the machine to `now`.
-    pub(super) fn advance(&mut self, now: u64, oracle: &Oracle, is_disturbed: bool) {
-        self.judge.obstacle = is_disturbed.then_some(Excuse::FailedConductor);
+    pub(super) fn advance(&mut self, now: u64, oracle: &Oracle) {
+        let (until, excuse) = self.disturbance;
+        self.judge.obstacle = (now < until).then_some(excuse);
         self.follow(oracle);
         self.heartbeat = self.machine.advance(Mono(now), &self.node);
         if self.events.len() < self.machine.journal().len() {
@@ -379,7 +397,7 @@ impl FlowMachine {
     /// respond.
     pub(super) fn call(&mut self, from: ProcessId, request: Request) -> Option<Response> {
         let response = match request {
-            Request::Bmc(..) if self.is_silent => return None,
+            Request::Bmc(..) if self.machine.is_silent() => return None,
             Request::Bmc(call, password, reply) => {
                 let session = self
                     .sessions
@@ -439,7 +457,7 @@ impl FlowMachine {
 
     fn observe(&mut self) {
         for (at, event) in self.machine.journal().iter().skip(self.events.len()) {
-            if *event != Event::DryReported {
+            if !matches!(event, Event::DryReported | Event::Silent(_)) {
                 self.log(format_args!("records {event:?}"));
             }
             self.judge.observe(*at, event);

@@ -115,12 +115,11 @@ impl Fleet {
     /// Advances all machines to `now`, and delivers the packets that are due. Machines change only
     /// in this function, and only after each machine's invariant `Checker` has seen all committed
     /// node records. So a `Checker` sees records and machine events in their true order.
-    /// `is_disturbed` is whether a fault can delay commands.
-    pub fn deliver(&self, now: u64, oracle: &Oracle, farm: &Farm, is_disturbed: bool) {
+    pub fn deliver(&self, now: u64, oracle: &Oracle, farm: &Farm) {
         let inner = &mut *self.inner();
         inner.due.advance(now);
         for machine in &mut inner.machines {
-            machine.advance(now, oracle, is_disturbed);
+            machine.advance(now, oracle);
         }
         while let Some((conductor, packet)) = inner.due.take_due() {
             match packet {
@@ -143,7 +142,7 @@ impl Fleet {
     pub fn set_silent(&self, address: &str, silent: bool) {
         let machines = &mut self.inner().machines;
         if let Some(machine) = machines.iter_mut().find(|one| one.address() == address) {
-            machine.is_silent = silent;
+            machine.set_silent(silent);
         }
     }
 

@@ -6,7 +6,8 @@ use crate::world::World;
 
 pub(super) fn check(world: &World) -> Vec<String> {
     let wrong = world.fleet().each(|machine| {
-        let (name, guarantee) = (short(machine.node().id), machine.final_verdict().err()?);
+        let guarantee = machine.final_judge().verdict().err()?;
+        let name = short(machine.node().id);
         let when = machine.violated_at.map(|at| format!("at {}", moment(at)));
         let when = when.unwrap_or_else(|| "in the end".to_owned());
         Some(format!("{guarantee} is violated (node {name} {when})"))

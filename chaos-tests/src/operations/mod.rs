@@ -9,11 +9,13 @@ pub use action::Action;
 pub(crate) use action::IMAGE;
 pub use interference::{Attempt, Interference, TENANT_IMAGE};
 
+use crate::flows::FlowMachine;
 use crate::plant::Plant;
 use crate::world::World;
 use crate::world::admin::Response;
 use crate::world::net::Host;
 use action::BASELINE;
+use baton_flows::judge::Excuse::FailedConductor;
 use baton_flows::{nodes, requests};
 use baton_model::command::Command;
 use baton_model::ids::NodeId;
@@ -84,6 +86,10 @@ pub(crate) fn add(
         node.interventions.protection = u64::MAX;
     }
     world.fleet().add(node.clone(), world.trace());
+    if world.is_scripted {
+        let disturb = |machine: &mut FlowMachine| machine.disturb(u64::MAX, FailedConductor);
+        world.fleet().with(id, disturb);
+    }
     let (process, cluster) = world.random_conductor().ok_or("nobody runs")?;
     let create = Command::NodeCreate(Box::new(node.clone()));
     process.spawn(async move { drop(cluster.propose(create).await) });

@@ -75,6 +75,8 @@ pub struct World {
     pub nova_compute: Option<NovaCompute>,
     /// The fault injector.
     pub nemesis: Nemesis,
+    /// Whether a script causes faults of its own, of which the fault injector does not know.
+    pub(crate) is_scripted: bool,
     /// Whether clients send requests.
     pub clients_work: bool,
     /// The hosts that operators want drained. The operators retry until the drain is committed.
@@ -149,17 +151,14 @@ impl World {
             plant,
             hosts: hosts.keys().copied().collect(),
         };
-        let mut nemesis = Nemesis::new(chance.child("nemesis"), trace.clone(), plan.faults);
-        // A script causes its own faults.
-        if plan.bad_day.is_some() {
-            nemesis.disturb(u64::MAX);
-        }
+        let nemesis = Nemesis::new(chance.child("nemesis"), trace.clone(), plan.faults);
         Self {
             now: 0,
             tick_ms: plan.tick_ms,
             users: Users::new(chance.child("users"), trace, plan.flow_machines),
             nova_compute: has_nova.then(|| NovaCompute::new(chance.child("nova-compute"))),
             nemesis,
+            is_scripted: plan.bad_day.is_some(),
             to_be_drained: BTreeSet::new(),
             operators: chance.child("operators"),
             restarts: BTreeMap::new(),
@@ -261,9 +260,7 @@ impl World {
         self.shared.trace.set_now(self.now);
         self.shared.net.deliver(self.now);
         self.shared.farm.deliver(self.now);
-        let is_disturbed = self.nemesis.is_disturbing(self.now);
-        self.fleet()
-            .deliver(self.now, self.oracle(), self.farm(), is_disturbed);
+        self.fleet().deliver(self.now, self.oracle(), self.farm());
         self.shared.nova.deliver(self.now);
         Nemesis::tick(self);
         if let Some(mut nova_compute) = self.nova_compute.take() {
@@ -314,6 +311,7 @@ impl World {
             self.shared
                 .trace
                 .log(format_args!("conductor {host} ends by itself"));
+            self.nemesis.note_failure(host, self.now + RESTART_MS);
             if self.processes.get(&host).is_some_and(Process::was_expelled) {
                 self.kill(host);
                 // The conductor was removed from the cluster. Do what its error message tells the

@@ -102,7 +102,12 @@ impl Account {
 
     /// Whether the node has it for certain.
     pub(super) fn holds(&self, promised: Promised) -> bool {
-        self.is_acknowledged(promised) && !self.open.iter().any(|one| one.may_end(promised))
+        self.is_acknowledged(promised) && !self.may_end(promised)
+    }
+
+    /// Whether an open request can end it.
+    pub(super) fn may_end(&self, promised: Promised) -> bool {
+        self.open.iter().any(|open| open.may_end(promised))
     }
 
     /// Whether the node would have it for certain, if no request were delayed.

@@ -1,22 +1,21 @@
 //! Judges the entries of the machine's journal.
 
 use super::account::Level;
-use super::{Excuse, Guarantee, Judge, Promised, Unhashed};
+use super::{Excuse, Guarantee, Judge, Promised};
 use crate::machine::{DELETE_RAID_STEP, ERASE_STEP, Edge, Event, Handling, INSTALL_STEPS};
 use baton_model::env::Mono;
 use baton_model::machine::PowerAction;
-use std::time::Duration;
-
-/// Guarantee 11: a power-off without effect is repeated within this time.
-const REPEAT_WITHIN: Duration = Duration::from_secs(15);
 
 /// What the journal has shown.
 #[derive(Clone, Copy, Hash, Debug, Default)]
 pub(super) struct Seen {
     pub(super) is_on: bool,
     pub(super) is_wet: bool,
+    pub(super) is_silent: bool,
     /// Whether the node has had the protection for this leak.
     pub(super) has_shown_leak: bool,
+    /// Whether time has passed with a free lock since the report of this leak.
+    pub(super) has_idled_with_leak: bool,
     /// Whether the leak is older than this moment, in which a start can follow its check.
     has_old_leak: bool,
     /// Whether the work has read the detector as dry, and has sent no start since.
@@ -65,8 +64,14 @@ impl Judge {
             Event::Wet(is_wet) => {
                 (self.seen.is_wet, self.seen.has_old_leak) = (is_wet, false);
                 self.seen.has_shown_leak = false;
+                self.seen.has_idled_with_leak = false;
                 (self.is_at_rest, self.must_be_on) = (false, None);
                 *self.account.promises.level(Promised::Leak) = Level::None;
+            }
+            Event::Silent(is_silent) => {
+                self.seen.is_silent = is_silent;
+                self.is_at_rest = false;
+                self.must_be_on = None;
             }
             Event::DryReported => {
                 self.seen.has_checked = true;
@@ -93,7 +98,7 @@ impl Judge {
         };
         seen.is_in_reboot |= seen.has_checked && matches!(action, Some(Off | SoftOff));
         match action {
-            Some(Off) if self.stop_due.is_some() || self.is_stopping() && self.seen.is_on => {
+            Some(Off) if self.seen.is_on => {
                 self.lacks_command = false;
                 self.expect_repetition();
             }
@@ -103,19 +108,14 @@ impl Judge {
         }
     }
 
-    fn expect_repetition(&mut self) {
-        let due = Unhashed(self.now.0 + REPEAT_WITHIN);
-        self.stop_due = self.is_stopping().then_some(due);
-    }
-
     fn edge(&mut self, edge: Edge, is_commanded: bool) {
         (self.seen.is_on, self.is_at_rest) = (edge != Edge::Off, false);
         self.must_be_on.take_if(|_| !is_commanded);
         (self.seen.may_install, self.has_older_installation) = (false, false);
         match edge {
             Edge::Off => (self.stop_due, self.lacks_command) = (None, false),
-            Edge::On => self.expect_repetition(),
-            Edge::Reset => {}
+            Edge::On if self.is_stopping() => self.expect_repetition(),
+            Edge::On | Edge::Reset => {}
         }
         if edge != Edge::Off && is_commanded {
             // A stop must not report success while an older start has yet to take effect.

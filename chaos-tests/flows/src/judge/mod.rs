@@ -8,6 +8,7 @@ mod account;
 mod guarantee;
 mod journal;
 mod request;
+mod stop;
 #[cfg(test)]
 mod tests;
 
@@ -56,8 +57,8 @@ pub struct Judge {
     is_at_rest: bool,
     /// The power state that a healthy machine without a protection must reach.
     must_be_on: Option<bool>,
-    /// When the next command of an emergency stop must have arrived.
-    stop_due: Option<Unhashed<Mono>>,
+    /// The next command of an emergency stop.
+    stop_due: Option<stop::Due>,
     /// Whether an emergency stop has been without any command, while the machine was on.
     lacks_command: bool,
     /// Until when a command that is on its way can arrive.
@@ -127,9 +128,7 @@ impl Judge {
         } else if request == Request::BreakLock {
             self.excuse_stop(Excuse::BrokenLock);
         } else if request.is_stop() && self.seen.is_on {
-            let due = self.now.0 + self.at_once;
-            let earlier = self.stop_due.map_or(due, |one| one.0.min(due));
-            (self.stop_due, self.lacks_command) = (Some(Unhashed(earlier)), true);
+            self.expect_first_stop();
         }
         self.account.sent(ticket, request);
     }
@@ -142,6 +141,7 @@ impl Judge {
             .all(|one| self.account.lacks(one))
             && !shown.any(|kind| matches!(kind, ProtectionKind::Fault(_)))
             && !self.seen.is_wet
+            && !self.seen.is_silent
             && self.obstacle.is_none()
             && !self.is_restored
             && self.shown.0.provision_state == ProvisionState::Active
@@ -177,7 +177,7 @@ impl Judge {
         if request.is_some_and(Request::is_stop) && !self.is_stopping() {
             let is_true = !is_success || !self.lacks_command;
             self.require(is_true, Guarantee::StopIsImmediate);
-            self.stop_due.take_if(|_| !self.lacks_command);
+            self.stop_due.take_if(|_| is_success);
         }
     }
 
@@ -224,7 +224,9 @@ impl Judge {
     /// Notes that an allocation has chosen the node. Its deployment must not be known to fail.
     pub fn allocated(&mut self) {
         let is_other = self.shown.0.protections.contains(&ProtectionKind::Identity);
-        let is_sound = !self.account.holds(Promised::Leak) && !is_other;
+        // The commit of a leak follows its report, and waits for the node's lock.
+        let is_stored = self.seen.has_shown_leak || self.seen.has_idled_with_leak;
+        let is_sound = !(self.account.holds(Promised::Leak) && is_stored) && !is_other;
         self.require(is_sound, Guarantee::OrdinaryWorkSucceeds);
     }
 
@@ -254,6 +256,7 @@ impl Judge {
         (self.account, self.seen.has_shown_leak) = (Account::default(), false);
         self.account.promises = promises;
         self.is_restored = true;
+        self.stop_due = None;
         // The backup's state is no end of a deployment.
         self.shown.0.provision_state = in_backup.provision_state;
     }
@@ -268,7 +271,7 @@ impl Judge {
             self.account.promises.doubt(Promised::Leak);
         }
         (self.is_at_rest, self.must_be_on) = (false, None);
-        self.excuse_stop(Excuse::FailedConductor);
+        self.postpone_stop(self.now.0, Excuse::FailedConductor);
     }
 
     /// Notes that a command may be on its way to the BMC, and arrives by this time.
@@ -276,31 +279,18 @@ impl Judge {
         self.in_flight_until = Some(Unhashed(until));
     }
 
-    fn is_stopping(&self) -> bool {
-        let mut open = self.account.open.iter();
-        open.any(|one| one.request.is_stop() && !one.is_delayed)
-    }
-
-    fn excuse_stop(&mut self, excuse: Excuse) {
-        if self.stop_due.take().is_some() {
-            self.count(excuse);
-        }
-    }
-
     /// Lets time pass until `now`.
     pub fn advance(&mut self, now: Mono) {
-        if let Some(obstacle) = self.obstacle {
-            self.must_be_on = None;
-            self.excuse_stop(obstacle);
-        }
+        self.must_be_on.take_if(|_| self.obstacle.is_some());
+        self.judge_wait_for_stop(now.max(self.now.0));
         if now <= self.now.0 {
             return;
         }
         self.now.0 = now;
         self.seen.pass_time();
+        self.seen.has_idled_with_leak |=
+            self.account.holds(Promised::Leak) && !self.shown.0.is_locked;
         self.in_flight_until.take_if(|until| until.0 < now);
-        let is_late = self.stop_due.is_some_and(|due| due.0 < now);
-        self.require(!is_late, Guarantee::StopIsImmediate);
         while let Some(ticket) = self.account.expired(now) {
             self.accepted(ticket);
             self.ended(ticket, false);
@@ -318,18 +308,7 @@ impl Judge {
                 !self.account.holds(promised) || promised.protection().is_none_or(is_shown);
             self.require(is_kept, Guarantee::ProtectionsAreIndependent);
         }
-        let is_other = shown.protections.contains(&ProtectionKind::Identity);
-        let mut excuse = self.obstacle.or(is_other.then_some(Excuse::OutOfReach));
-        let is_barred =
-            self.account.holds(Promised::Fence) || self.account.holds(Promised::Lockout);
-        if !is_barred {
-            let is_left = shown.is_in_maintenance || shown.is_held;
-            excuse = excuse
-                .or(self.lacks_force.then_some(Excuse::NoForce))
-                .or(is_left.then_some(Excuse::MaintenanceOrHold));
-        }
-        let must_be_off = is_barred || self.account.holds(Promised::Stop);
-        self.require_or(!(must_be_off && is_on), excuse, Guarantee::StopIsEnforced);
+        self.judge_stop_at_rest();
         let has_obeyed = self.must_be_on.take().is_none_or(|wanted| wanted == is_on);
         let excuse = self.seen.has_failed.then_some(Excuse::UnhealthyMachine);
         self.require_or(has_obeyed, excuse, Guarantee::HealthyObeys);

@@ -173,7 +173,7 @@ pub struct Shown {
     pub(super) provision_state: ProvisionState,
     pub(super) power_state: Option<PowerState>,
     pub(super) protections: Vec<ProtectionKind>,
-    pub(super) is_in_maintenance: bool,
+    pub(super) has_unfinished_job: bool,
     pub(super) is_held: bool,
     pub(super) is_locked: bool,
     /// Whether `deploy_step` writes a system.
@@ -187,7 +187,7 @@ impl From<&NodeRecord> for Shown {
             provision_state: node.provision_state,
             power_state: node.power_state,
             protections: node.protections().iter().map(|one| one.kind).collect(),
-            is_in_maintenance: node.maintenance,
+            has_unfinished_job: node.unfinished.job,
             is_held: node.held.is_some(),
             is_locked: node.intent.is_some(),
             is_installing: !step.is_empty() && INSTALL_STEPS.contains(&&*name_of(step)),

@@ -3,10 +3,11 @@
 use super::{Event, Machine, agent};
 use baton_model::json::Json;
 use baton_model::machine::{
-    BmcCommand, BmcError, BmcModel, BmcSession, BootState, Call, CallResponse, Faults, Findings,
-    FirmwareInventory, Health, PowerRead, Sensor, SensorKind,
+    BmcCommand, BmcError, BmcModel, BmcSession, BootState, Call, CallResponse, Delivery, Faults,
+    Findings, FirmwareInventory, Health, PowerRead, Sensor, SensorKind,
 };
 use serde_json::{Map, json};
+use std::time::Duration;
 
 /// The name of the BMC in errors.
 pub(super) const NAME: &str = "fake";
@@ -23,6 +24,16 @@ impl Machine {
         call: &Call,
     ) -> Result<CallResponse, BmcError> {
         let (bmc, operation) = (NAME.into(), call.operation());
+        if self.is_silent() {
+            return Err(BmcError::Silent {
+                bmc,
+                operation,
+                within: Duration::ZERO,
+                attempts: 1,
+                cause: Default::default(),
+                delivery: Delivery::Unknown,
+            });
+        }
         if self.now < self.foreign.restarts_until {
             let (reason, retry_after) = ("it restarts".into(), None);
             return Err(BmcError::Busy {

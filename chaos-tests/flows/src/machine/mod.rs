@@ -72,6 +72,8 @@ pub enum Event {
     LateRequest,
     /// The leak detector has become wet, or dry.
     Wet(bool),
+    /// The BMC has fallen silent, or responds again.
+    Silent(bool),
     /// The BMC has reported its leak detector as dry.
     DryReported,
     /// The BMC has reported a leak in a search for all hardware faults.
@@ -125,6 +127,10 @@ pub struct Machine {
     pub hangs: bool,
     /// The next command that the BMC does not obey.
     pub quirk: Option<Quirk>,
+    /// The number of coming hard power-offs that the BMC confirms and drops.
+    pub dropped_stops: u8,
+    /// When its silent BMC responds again.
+    silent_until: Option<Mono>,
     /// Whether its leak detector is wet. The machine starts all the same.
     leaks: bool,
     /// When the commanded change of the power happens.
@@ -167,6 +173,8 @@ impl Machine {
             switching: Switching::default(),
             hangs: false,
             quirk: None,
+            dropped_stops: 0,
+            silent_until: None,
             switches_at: None,
             durations,
             now: Mono(0),
@@ -259,6 +267,19 @@ impl Machine {
         }
     }
 
+    /// Whether its BMC does not respond.
+    #[must_use]
+    pub const fn is_silent(&self) -> bool {
+        self.silent_until.is_some()
+    }
+
+    /// Makes its BMC respond to nothing until `end`.
+    pub fn silence_until(&mut self, end: Mono) {
+        if self.silent_until.replace(end).is_none() {
+            self.record(Event::Silent(true));
+        }
+    }
+
     /// Whether the deploy agent is going to fail at a step.
     #[must_use]
     pub const fn will_fail(&self) -> bool {
@@ -273,6 +294,9 @@ impl Machine {
     pub fn advance(&mut self, now: Mono, node: &NodeRecord) -> Option<Heartbeat> {
         self.advance_power(now);
         self.now = now;
+        if self.silent_until.take_if(|end| *end <= now).is_some() {
+            self.record(Event::Silent(false));
+        }
         self.jobs.advance(now);
         self.advance_foreign_update();
         if let Some((_, device)) = self.self_test.take_if(|(end, _)| *end <= now) {
@@ -291,6 +315,7 @@ impl Machine {
         let agent = self.agent.as_ref().and_then(Agent::next_event);
         [
             self.switches_at,
+            self.silent_until,
             self_test,
             agent,
             self.jobs.next_event(),

@@ -102,6 +102,10 @@ impl Machine {
         let handling = match self.quirk.take_if(|quirk| quirk.hits(action)) {
             Some(Quirk(handling, _)) => handling,
             None if is_soft && self.hangs => Handling::Dropped,
+            None if action == Some(PowerAction::Off) && self.dropped_stops > 0 => {
+                self.dropped_stops -= 1;
+                Handling::Dropped
+            }
             None => Handling::Obeyed,
         };
         if action.is_some() || handling != Handling::Obeyed {

@@ -72,6 +72,10 @@ pub enum Event {
     SmallLeak,
     /// The BMC does not obey a coming command.
     Quirk(Quirk),
+    /// The BMC drops the hard power-offs of two minutes, which outlasts a request.
+    DroppedStops,
+    /// The BMC responds to nothing for this many seconds.
+    Silence(u64),
     /// The running system hangs, and so ignores a shutdown.
     Hang,
     /// An allocation looks for a node.

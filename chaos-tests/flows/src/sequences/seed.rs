@@ -9,6 +9,7 @@ use crate::world::{Bug, Relation};
 use baton_fleet::kinds::Action;
 use baton_model::node::power::PowerRequest::{self, SoftOff, SoftReboot};
 use baton_model::node::provision::Verb;
+use baton_model::settings::NodeSettings;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +19,10 @@ const LENGTH_MAX: u64 = 14;
 
 /// A deployment, the longest work, makes about this many changes.
 const CHANGES_MAX: u64 = 30;
+
+/// How long a BMC is silent: for a part of a request, for longer than a request, and until power
+/// sync sets a power fault with the default timers.
+const SILENCES_S: [u64; 3] = [20, 180, 600];
 
 /// What a seed has chosen.
 #[derive(Debug)]
@@ -31,6 +36,8 @@ pub struct Plan {
     has_force: bool,
     /// The timeout of waiting states: it ends within a sequence, or it is Ironic's default.
     callback_timeout: Duration,
+    /// Whether power sync has its default interval. A short one hides a late repetition of a stop.
+    has_default_timers: bool,
     switching: Switching,
     /// The share of the events that arrive at rest, in percent.
     patience: u64,
@@ -90,6 +97,7 @@ fn family(event: Event) -> &'static str {
         Event::Backup | Event::Restore | Event::NewNode(_) => "record",
         Event::MovedAddress | Event::NewMainboard { .. } => "identity",
         Event::Quirk(_) | Event::Hang => "quirk",
+        Event::Silence(_) | Event::DroppedStops => "outage",
     }
 }
 
@@ -100,6 +108,8 @@ fn families(has_neighbour: bool) -> Vec<Vec<Event>> {
         false => [
             Event::all(),
             vec![Event::SmallLeak, Event::FenceReboot, Event::KeepData],
+            vec![Event::DroppedStops],
+            SILENCES_S.map(Event::Silence).into(),
         ]
         .concat(),
     };
@@ -146,6 +156,8 @@ impl Plan {
             has_sessions: random.chance(75),
             has_force: random.chance(85),
             callback_timeout: Duration::from_secs(random.one_of([80, 1800])),
+            // The second machine acts only when the first one does, which would then be too seldom.
+            has_default_timers: random.chance(30) && neighbour.is_none(),
             switching: Switching {
                 takes: Duration::from_secs(random.one_of([0, 0, 1, 3, 8])),
                 is_shown: random.chance(50),
@@ -162,6 +174,9 @@ impl Plan {
         let settings = (*start.world.settings).clone();
         let mut settings = crate::nodes::settings(settings, self.callback_timeout);
         (settings.force, start.judge.lacks_force) = (self.has_force, !self.has_force);
+        if self.has_default_timers {
+            settings.sync_interval = NodeSettings::default().sync_interval;
+        }
         start.world.settings = Arc::new(settings);
         start.world.machine.has_sessions = self.has_sessions;
         if let Some(other) = &mut start.world.neighbour {

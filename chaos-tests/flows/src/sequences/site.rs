@@ -23,9 +23,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Runtime;
 
-/// The site is at rest when nothing has changed for this long: enough for power sync to read the
-/// machine and correct it.
-const QUIET: Duration = Duration::from_secs(36);
+/// The site is at rest when nothing has changed for two intervals of power sync and this time,
+/// which is enough for a correction.
+const QUIET_MARGIN: Duration = Duration::from_secs(6);
 
 /// The first command of a stop may take one step of the clock, which is the pause before a retry.
 const AT_ONCE: Duration = Duration::from_secs(2);
@@ -162,6 +162,8 @@ impl<'a> Site<'a> {
         self.now.is_disturbed |=
             !Event::ORDINARY.contains(&event) || !was_at_rest && !may_interrupt;
         let (mut last, mut changed_at) = (self.changes(), self.now.world.now);
+        let interval = self.now.world.settings.sync_interval;
+        let quiet = interval.unwrap_or_default() * 2 + QUIET_MARGIN;
         self.begin(event);
         for _ in 0..STEPS_MAX {
             self.run_operations();
@@ -175,9 +177,10 @@ impl<'a> Site<'a> {
             let world = &mut self.now.world;
             if let Some(effect) = world.effects.pop_front() {
                 world.pass(Point::Effect(effect));
-            } else if world.now.since(changed_at) < QUIET
+            } else if world.now.since(changed_at) < quiet
+                || world.machine.is_silent()
                 || world.node().target_power_state.is_some()
-                // Ordinary work always ends, but its wait after a takeover can outlast `QUIET`.
+                // Ordinary work always ends, but its wait after a takeover can outlast `quiet`.
                 || world.node().is_locked() && !self.now.is_disturbed
             {
                 self.wait();
@@ -322,7 +325,7 @@ impl<'a> Site<'a> {
         let (node, journal) = (world.node(), world.machine.journal());
         let has_new_board = node.identity != world.machine.uuid;
         let is_in_doubt = has_new_board && node.is_protected_by(ProtectionKind::Fence);
-        judge.obstacle = (world.is_swapped() || is_in_doubt).then_some(Excuse::OutOfReach);
+        judge.obstacle = (world.is_swapped() || is_in_doubt).then_some(Excuse::OtherMachine);
         for (at, seen) in &journal[std::mem::replace(judged, journal.len())..] {
             judge.observe(*at, seen);
         }

@@ -247,6 +247,31 @@ impl Injection {
         }
     }
 
+    /// Whether the fault keeps the conductor of this host from its work.
+    pub(super) fn reaches(&self, conductor: Host) -> bool {
+        match self {
+            Self::Kill { host, .. }
+            | Self::Pause { host, .. }
+            | Self::Drain { host, .. }
+            | Self::DiskFull { host, .. }
+            | Self::FailSync { host }
+            | Self::LoseDisk { host, .. }
+            | Self::Remove { host }
+            | Self::NoBmcs { host, .. }
+            | Self::HandOver { to: host } => *host == conductor,
+            Self::PowerCut { hosts } => hosts.iter().any(|(host, ..)| *host == conductor),
+            // The hosts at the far ends of several links still reach each other.
+            Self::Cut { links, .. } | Self::Slow { links, .. } => links
+                .iter()
+                .all(|(from, to)| *from == conductor || *to == conductor),
+            Self::Press { .. }
+            | Self::Silence { .. }
+            | Self::ComputeDown { .. }
+            | Self::ComputeSlow { .. }
+            | Self::PauseAt { .. } => false,
+        }
+    }
+
     /// Injects the fault. Returns its undo actions with their delays, or the reason why the fault
     /// is not applicable.
     pub(super) fn apply(&self, world: &mut World) -> Result<Vec<(u64, Undo)>, &'static str> {

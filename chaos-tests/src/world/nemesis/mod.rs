@@ -25,9 +25,9 @@ const PAUSE_MS: (u64, u64) = (300, 2500);
 /// The attempts to draw a fault of the subset. The rarest one is drawn once in 50 attempts.
 const DRAWS_MAX: usize = 200;
 
-/// How long after the end of a fault the cluster can need to recover from it: for an election, a
-/// takeover, and the timeout of a command.
-const RECOVERY_MS: u64 = 15_000;
+/// How long after the end of a fault a conductor can need to recover from it: for its start, an
+/// election and a takeover.
+pub(crate) const RECOVERY_MS: u64 = 3000;
 
 /// An action that ends an injected fault.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -66,7 +66,8 @@ pub struct Nemesis {
     trace: Trace,
     active_mix: Option<FaultMix>,
     faults: Subset,
-    disturbs_until: u64,
+    /// When each host has recovered from the faults so far.
+    recovers_at: BTreeMap<Host, u64>,
     next_at: u64,
     undo: Timeline<Undo>,
     /// How often each kind of injection was made.
@@ -82,7 +83,7 @@ impl Nemesis {
             trace,
             active_mix: None,
             faults,
-            disturbs_until: 0,
+            recovers_at: BTreeMap::new(),
             next_at: 0,
             undo: Timeline::default(),
             made: BTreeMap::new(),
@@ -95,14 +96,15 @@ impl Nemesis {
         self.next_at = now + self.randomness.between(PAUSE_MS.0, PAUSE_MS.1);
     }
 
-    /// Whether a fault may be in effect, or the cluster may still be recovering from one.
-    pub(crate) const fn is_disturbing(&self, now: u64) -> bool {
-        now < self.disturbs_until
+    /// Whether the conductor of `host` has a fault, or may still be recovering from one.
+    pub(crate) fn is_failing(&self, host: Host, now: u64) -> bool {
+        self.recovers_at.get(&host).is_some_and(|at| now < *at)
     }
 
-    /// Notes a fault that lasts until this time.
-    pub(crate) fn disturb(&mut self, until: u64) {
-        self.disturbs_until = self.disturbs_until.max(until.saturating_add(RECOVERY_MS));
+    /// Notes a fault of a host that lasts until this time.
+    pub(crate) fn note_failure(&mut self, host: Host, until: u64) {
+        let recovers_at = self.recovers_at.entry(host).or_default();
+        *recovers_at = (until + RECOVERY_MS).max(*recovers_at);
     }
 
     /// Runs the undo actions and the injection that are due.
@@ -146,9 +148,12 @@ impl Nemesis {
                     .log(format_args!("NEMESIS: {injection}"));
                 *world.nemesis.made.entry(injection.name()).or_default() += 1;
                 let longest = undo.iter().map(|(after_ms, _)| *after_ms).max();
-                world
-                    .nemesis
-                    .disturb(world.now() + longest.unwrap_or_default());
+                let until = world.now() + longest.unwrap_or_default();
+                for host in world.hosts() {
+                    if injection.reaches(host) {
+                        world.nemesis.note_failure(host, until);
+                    }
+                }
                 for (after_ms, undo) in undo {
                     world.nemesis.undo.send(after_ms, undo);
                 }
