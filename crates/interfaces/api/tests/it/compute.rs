@@ -2,9 +2,11 @@
 //! endpoint.
 
 use crate::admin::{admin, admin_request};
-use crate::world::World;
+use crate::world::{ME, World};
 use axum::http::{Method, StatusCode};
-use baton_model::command::{Command, EditNode, EventDone, EventOutcome, NodeChange};
+use baton_model::command::{
+    ActOnNode, Command, EditNode, EventDone, EventOutcome, FencingToken, NodeChange,
+};
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::held::{Held, HoldReason};
@@ -350,6 +352,21 @@ async fn a_stop_by_a_tenant_is_obeyed_although_an_event_waits() {
     assert_eq!(stop(&world, "nova", None).await, (409, None));
     let obeyed = stop(&world, "nova", Some(Tenant)).await;
     assert_eq!(obeyed, (202, Some(Caller::Compute)));
+}
+
+#[tokio::test]
+async fn a_stop_is_decided_on_the_record_after_the_wait_for_nova() {
+    let (world, node) = known_to_nova(Some("nova"), PowerState::On).await;
+    let epoch = world.cluster.state.read().node(node).expect("exists").epoch;
+    let held = Held::new(PowerState::Off, HoldReason::Restore, WallMs(0));
+    let hold = Command::NodeAct(ActOnNode {
+        node,
+        fence: FencingToken { session: ME, epoch },
+        expect: None,
+        changes: vec![NodeChange::Hold(held.into())],
+    });
+    *world.cluster.during_question.lock().expect("fine") = Some(hold);
+    assert_eq!(stop(&world, "nova", None).await, (409, None));
 }
 
 #[tokio::test]

@@ -63,6 +63,10 @@ pub(crate) struct FakeNotifier(pub(crate) Arc<Cluster>);
 
 impl Notifier for FakeNotifier {
     fn stop_author(&self, _: Uuid) -> BoxFuture<'_, Option<StopAuthor>> {
+        let command = self.0.during_question.lock().expect("not poisoned").take();
+        if let Some(command) = command {
+            self.0.apply(command);
+        }
         Box::pin(async { *self.0.stop_author.lock().expect("not poisoned") })
     }
 
@@ -101,6 +105,8 @@ pub(crate) struct Cluster {
     pub(crate) barriers: AtomicU64,
     /// What Nova says about a running stop.
     pub(crate) stop_author: Mutex<Option<StopAuthor>>,
+    /// What is applied while Nova is asked about a stop.
+    pub(crate) during_question: Mutex<Option<Command>>,
 }
 
 impl Cluster {
@@ -112,6 +118,7 @@ impl Cluster {
             injected_error: Mutex::new(None),
             barriers: AtomicU64::new(0),
             stop_author: Mutex::default(),
+            during_question: Mutex::default(),
         });
         cluster.apply(Command::RaiseLevel(level));
         let up = cluster.apply(Command::ConductorUp(ConductorUp {

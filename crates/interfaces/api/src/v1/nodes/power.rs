@@ -1,18 +1,20 @@
 //! `PUT /v1/nodes/{node}/states/power` and `PUT …/management/inject_nmi`, which the node's
 //! conductor carries out.
 
-use super::{compute_power, states_location};
-use crate::cluster::{Cluster, Handle};
+use super::compute_power::{self, ComputeRequest, Evidence, Outcome, Sender};
+use super::states_location;
+use crate::cluster::{Change, Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reply::Reply;
+use baton_model::command::Command;
 use baton_model::machine::{BmcCommand, PowerAction};
 use baton_model::node::edit::Refused;
 use baton_model::node::power::{PowerRequest, show};
 use baton_model::node::record::NodeRecord;
-use baton_model::port::compute::StopAuthor;
 use baton_model::port::node::{Caller, NodeRequest};
 use serde_json::Value;
+use std::sync::Arc;
 
 /// Maximum `timeout` of a soft power request, in seconds. A day is more than any operating system
 /// takes to shut down.
@@ -61,34 +63,32 @@ pub(crate) async fn change(
     timeout_s: Option<u32>,
     source: Source,
 ) -> Result<(), ApiError> {
-    let author = match source {
-        Source::Api => compute_power::author(cluster, call, node, request).await,
-        Source::Fleet(_) | Source::Emergency | Source::Fence => None,
+    let sender = compute_sender(call, source);
+    let mut caller = match source {
+        Source::Fence => Caller::Fence,
+        Source::Emergency => Caller::Emergency,
+        Source::Api | Source::Fleet(_) if call.is_metal3 => Caller::Program,
+        Source::Api if sender.is_some() => Caller::Program,
+        Source::Api => Caller::Operator,
+        Source::Fleet(caller) => caller,
     };
-    // Nova can take seconds to respond.
-    let current = author.and_then(|_| cluster.state().node(node.id).cloned());
-    let node = current.as_deref().unwrap_or(node);
-    if author == Some(StopAuthor::Comparison)
-        && !compute_power::obeys_comparison(cluster, node).await?
-    {
-        return Ok(());
+    let mut present = None;
+    if let Some(sender) = sender {
+        let request = ComputeRequest {
+            power: request,
+            sender,
+            is_direct: source == Source::Api,
+            ordinary_caller: caller,
+        };
+        let (outcome, record) = ask_and_decide(cluster, node, request).await?;
+        match outcome {
+            Outcome::Obey(decided) => caller = decided,
+            Outcome::Accept => return Ok(()),
+            Outcome::Refuse(refused) => return Err(refused.into()),
+        }
+        present = record;
     }
-    let caller = if source == Source::Fence {
-        Caller::Fence
-    } else if source == Source::Emergency {
-        Caller::Emergency
-    } else if call.access.is_compute()
-        || call.access.has_name_of_compute() && compute_power::corrects_server(cluster, node)
-        || node.held.is_some() && source == Source::Api && may_be_compute(call)
-    {
-        compute_power::caller(cluster, node, request, author)?
-    } else if call.is_metal3 || source == Source::Api && may_be_compute(call) {
-        Caller::Program
-    } else if let Source::Fleet(caller) = source {
-        caller
-    } else {
-        Caller::Operator
-    };
+    let node = present.as_deref().unwrap_or(node);
     let is_paced = source != Source::Api && caller == Caller::Operator;
     let work = if is_paced {
         NodeRequest::PacedPower((request, timeout_s))
@@ -100,6 +100,52 @@ pub(crate) async fn change(
         }
     };
     cluster.work(call, node, work).await
+}
+
+/// Returns why the request may come from Nova.
+fn compute_sender(call: &Call, source: Source) -> Option<Sender> {
+    let is_service = call.access.is_service() || call.user.as_deref() == Some("nova");
+    match source {
+        Source::Emergency | Source::Fence => None,
+        _ if call.access.is_compute() => Some(Sender::ComputeUser),
+        _ if call.access.has_name_of_compute() => Some(Sender::UsualName),
+        Source::Api => is_service.then_some(Sender::Service),
+        Source::Fleet(_) => None,
+    }
+}
+
+/// Asks Nova about a request, and stores the event that the decision demands. Also returns the
+/// record on which the decision rests, because Nova can take most of a minute to respond.
+async fn ask_and_decide(
+    cluster: &Cluster,
+    node: &NodeRecord,
+    request: ComputeRequest,
+) -> Result<(Outcome, Option<Arc<NodeRecord>>), ApiError> {
+    let notifier = &cluster.notifier;
+    let server = request.server_to_ask_about(node);
+    let author = match server {
+        Some(server) => notifier.stop_author(server).await,
+        None => None,
+    };
+    let present = server.and_then(|_| cluster.state().node(node.id).cloned());
+    let node = present.as_deref().unwrap_or(node);
+    let contradiction = |instance| notifier.contradiction(instance, request.power);
+    let evidence = Evidence {
+        author,
+        contradiction: node.instance_uuid.and_then(contradiction),
+        sends_events: notifier.is_sending(),
+    };
+    let decision = compute_power::decide(&cluster.state(), node, request, evidence);
+    if decision.corrects_server {
+        tracing::info!(node = %node.id, "Nova's comparison has requested a stop; the machine stays on");
+        let change = Change {
+            nodes: Vec::new(),
+            command: Command::ComparisonStop(node.id),
+        };
+        let what = format!("the power event of node {}", node.id);
+        cluster.propose(None, what, &change).await?;
+    }
+    Ok((decision.outcome, present))
 }
 
 /// Sends the machine a diagnostic interrupt.
@@ -116,13 +162,6 @@ pub(crate) async fn inject_nmi(cluster: Handle, call: Call) -> Result<Reply, Api
     let nmi = BmcCommand::Power(PowerAction::Nmi);
     cluster.send(&call, &node, nmi).await?;
     Ok(Reply::done(None))
-}
-
-/// Whether the caller looks like Nova by its role or user name. This guess protects held nodes and
-/// leaking machines even if `[notifier] compute_user` is not set. A node is held if its machine is
-/// in an unexpected power state and baton waits for an operator's decision.
-fn may_be_compute(call: &Call) -> bool {
-    call.access.is_service() || call.user.as_deref() == Some("nova")
 }
 
 fn timeout(value: Option<&Value>) -> Result<Option<u32>, ApiError> {
