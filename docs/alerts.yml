@@ -27,7 +27,7 @@ groups:
           runbook: docs/how-to/lose-quorum-and-recover.md
       - alert: BatonNeedsAttention
         # The causes that are left out have rules of their own.
-        expr: max by (job, site, cause) (baton_attention{cause!~"no_leader|other_cluster|conductor_down|impaired|certificate|disk_space|quota|damaged_data|hold|held|rollout_stopped|no_conductor|stale_power|crashes|rack_health"}) > 0
+        expr: max by (job, site, cause) (baton_attention{cause!~"no_leader|other_cluster|conductor_down|impaired|certificate|disk_space|quota|damaged_data|hold|held|rollout_stopped|no_conductor|stale_power|crashes|failed_stop|rack_health"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -130,6 +130,13 @@ groups:
         annotations:
           summary: "{{ $value }} machines report critical hardware. `baton status` names them."
           runbook: docs/how-to/health.md
+      - alert: BatonMachineStillRuns
+        expr: max by (job, site) (baton_attention{cause="failed_stop"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} machines must be off after an emergency stop, a lockout or a fence, but may still run. `baton status` names them."
+          runbook: docs/how-to/emergency-stop.md
       - alert: BatonRackFails
         expr: max by (job, site) (baton_attention{cause="rack_health"}) > 0
         for: 1m

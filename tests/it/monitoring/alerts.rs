@@ -166,6 +166,12 @@ fn a_failed_rack_and_repeated_crashes_raise_critical_alerts_and_orderly_restarts
     baton(&dev, "rack set r1 *");
     inject(&dev, "all", &json!({"kind": "broken", "part": "fan"}));
     monitor.await_alerts(&["BatonRackFails"]);
+
+    baton(&dev, "power on sim-00000");
+    baton(&dev, "edit sim-00000 --set disable_power_off:=true --yes");
+    let lockout = ["power", "off", "sim-00000", "--emergency", "--lockout"];
+    assert!(!dev.baton(1, &lockout).status.success());
+    monitor.await_alerts(&["BatonMachineStillRuns"]);
 }
 
 #[test]

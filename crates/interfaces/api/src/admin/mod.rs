@@ -24,6 +24,7 @@ mod details;
 mod dry_run;
 mod enroll;
 mod error;
+mod failed_stop;
 mod fleet;
 #[cfg(feature = "fuzz")]
 pub(crate) mod fuzz;
@@ -117,7 +118,7 @@ use tower::ServiceExt;
 /// a lock has only an id and a reason. Only a new rollout and a list of machines can be larger.
 const BODY_BYTES_MAX: usize = 64 << 10;
 
-/// The same for a bulk action, whose selector can list the names of a whole fleet.
+/// The same for a bulk action or a list, whose selector can list the names of a whole fleet.
 const BULK_BYTES_MAX: usize = 1 << 20;
 
 /// A stream ends within this time after its user has lost access.
@@ -402,6 +403,7 @@ impl AdminApi {
         let limit = match parts.uri.path() {
             _ if has_file => enroll::BODY_BYTES_MAX,
             rollouts::PATH => rollouts::create::BODY_BYTES_MAX,
+            "/admin/v1/fleet" | "/admin/v1/baselines" => BULK_BYTES_MAX,
             _ if path.ends_with("/preview") || bulk::takes_many_names(path) => BULK_BYTES_MAX,
             _ => BODY_BYTES_MAX,
         };

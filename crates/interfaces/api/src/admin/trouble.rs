@@ -1,6 +1,7 @@
 //! The problems of a node that need an operator. All reports take them from [`findings`], so that
 //! they agree.
 
+use super::failed_stop;
 use super::reported::Reported;
 use baton_model::ids::WallMs;
 use baton_model::machine::Health;
@@ -44,6 +45,8 @@ pub(super) const fn held_for(held: &Held) -> HoldReason {
 /// A problem of a node that needs an operator.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum NodeProblem<'a> {
+    /// The machine must be off, and was last seen on.
+    FailedStop,
     NoConductor,
     /// With the conductor that cannot reach the BMC.
     NoRoute(&'a str),
@@ -95,6 +98,13 @@ pub(super) fn findings<'a>(
 ) -> Vec<Finding<'a>> {
     let mut found = Vec::new();
     let mut add = |kind, since, error| found.push(Finding { kind, since, error });
+    let is_bmc_silent = matches!(
+        reported.problems.get(&node.id),
+        Some((_, LiveProblem::Bmc(_)))
+    );
+    if let Some(since) = failed_stop::since(node, is_bmc_silent, now) {
+        add(NodeProblem::FailedStop, Some(since), None);
+    }
     if let Some(held) = node.awaiting_decision() {
         let reason = held_for(held);
         // After a restore, `held.since` is the time of the backup.
@@ -162,7 +172,13 @@ pub(super) fn findings<'a>(
             LiveProblem::Update(task) => (NodeProblem::Update, task),
             LiveProblem::Bmc(text) => (NodeProblem::Silent, text),
         };
-        let is_known = management.is_some() || node.maintenance;
+        // A lockout and a fence count as maintenance, but they rely on the BMC.
+        let is_attended = node.protections().iter().any(|protection| {
+            let kind = protection.kind;
+            kind.is_maintenance()
+                && !matches!(kind, ProtectionKind::Lockout | ProtectionKind::Fence)
+        });
+        let is_known = management.is_some() || is_attended;
         if kind != NodeProblem::Silent || !is_known {
             add(kind, Some(*since), Some(&**text));
         }
@@ -232,6 +248,7 @@ impl NodeProblem<'_> {
             Self::Protected(kind) => kind.description().to_owned(),
             Self::ErasureNotBegun => Self::Protected(ProtectionKind::Erasure).description(),
             Self::UnerasedDisk => "disk that was not erased between projects".to_owned(),
+            Self::FailedStop => "must be off, but may still run".to_owned(),
             Self::NoConductor => "machine without a conductor".to_owned(),
             Self::NoRoute(host) => {
                 format!("BMC not reachable from conductor {host}, but from another one")
@@ -263,6 +280,7 @@ impl NodeProblem<'_> {
             }
             Self::Protected(kind) => format!("protection={}", kind.as_str()),
             Self::ErasureNotBegun => Self::Protected(ProtectionKind::Erasure).select(),
+            Self::FailedStop => "protection=emergency-stop,lockout,fence power!=off".to_owned(),
             Self::NoConductor => "conductor=none".to_owned(),
             Self::NoRoute(_) => "route=broken".to_owned(),
             Self::PreviousPassword => "login=previous".to_owned(),
@@ -324,6 +342,9 @@ impl NodeProblem<'_> {
             }
             Self::UnerasedDisk => {
                 "`baton node NAME` shows the disk in the history. A missing or read-only disk is erased when a cleaning or a new deployment can write to it. Replace it, or run `baton lift erasure NAME` if it is gone or may keep its data."
+            }
+            Self::FailedStop => {
+                "The power-off has not worked; `baton node NAME` shows why. Cut the power at the PDU, then run `baton maintenance on NAME --reason TEXT`, which ends this entry and keeps a lockout."
             }
             Self::NoConductor => "Start a conductor in their conductor group.",
             Self::NoRoute(_) => {
@@ -422,6 +443,24 @@ pub(super) const fn power_word(state: Option<PowerState>) -> &'static str {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn a_maintenance_hides_an_unresponsive_bmc_but_a_lockout_does_not() {
+        for (kind, is_reported) in [
+            (ProtectionKind::Lockout, true),
+            (ProtectionKind::Fence, true),
+            (ProtectionKind::Maintenance, false),
+        ] {
+            let node = failed_stop::tests::running(&[kind]);
+            let mut reported = Reported::default();
+            let silence = LiveProblem::Bmc("no response".into());
+            reported.problems.insert(node.id, (WallMs(0), silence));
+            let state = crate::empty_state();
+            let found = findings(&state, &node, &reported, WallMs(0));
+            let is_silent = |finding: &Finding<'_>| finding.kind == NodeProblem::Silent;
+            assert_eq!(found.iter().any(is_silent), is_reported, "{kind:?}");
+        }
+    }
 
     #[test]
     fn a_system_that_never_reports_is_a_problem_for_a_day() {

@@ -14,7 +14,7 @@ use baton_model::json::Json;
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::held::{Held, HoldReason};
 use baton_model::node::power::{PowerRequest, PowerState};
-use baton_model::node::protection::ProtectionKind;
+use baton_model::node::protection::{Fault, ProtectionKind};
 use baton_model::node::provision::Verb;
 use baton_model::port::node::NodeRequest;
 use clap::Parser;
@@ -140,6 +140,72 @@ async fn protected(kind: ProtectionKind) -> World {
 }
 
 #[tokio::test]
+async fn a_list_of_names_starts_no_protected_machine_in_passing() {
+    for kind in [ProtectionKind::Maintenance, ProtectionKind::Leak] {
+        for (line, started) in [
+            ("on n1 n2 n3", "n2 n3"),
+            ("reboot n1 n2", "n2"),
+            ("soft-reboot n1 n2", "n2"),
+            ("on n1 N2", "n2"),
+            ("on n1 n2,n3", "n2 n3"),
+            ("on n1 n2 protection!=none", ""),
+            ("on n1 n2 --dry-run", ""),
+        ] {
+            let world = protected(kind).await;
+            let printed = baton(&world, &format!("power {line} --yes")).await;
+            assert_eq!(names(&world, "power=on").await, started, "{line}");
+            assert!(printed.contains("n1: skipped, because"), "{printed}");
+            assert!(printed.contains("error: 1 of"), "{printed}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn names_still_switch_protected_machines_on_purpose() {
+    let power_failure = ProtectionKind::Fault(Fault::Power);
+    for (kind, line, select, switched) in [
+        (ProtectionKind::Leak, "on n1 n9", "power=on", "n1 n9"),
+        (ProtectionKind::Leak, "on n1 n1", "power=on", "n1"),
+        (
+            ProtectionKind::Maintenance,
+            "on n1 n[2-3]",
+            "power=on",
+            "n1 n2 n3",
+        ),
+        (
+            ProtectionKind::Maintenance,
+            "off n1 n2",
+            "power=off",
+            "n1 n2",
+        ),
+        (power_failure, "on n1 n2", "power=on", "n1 n2"),
+    ] {
+        let world = protected(kind).await;
+        set_maintenance(&world, "n9").await;
+        let printed = baton(&world, &format!("power {line} --yes")).await;
+        assert_eq!(names(&world, select).await, switched, "{line}");
+        assert!(!printed.contains("error:"), "{printed}");
+    }
+}
+
+#[tokio::test]
+async fn commands_take_a_list_of_names_that_is_too_long_for_a_url() {
+    let (world, _) = fleet().await;
+    let list = ["n1,n2"; 15_000].join(",");
+    for (command, expected) in [
+        ("nodes", "n2"),
+        ("maintenance on --yes", "2 of 2 machines succeeded"),
+        ("power off --emergency --yes", "2 of 2 machines succeeded"),
+    ] {
+        let printed = baton(&world, &format!("{command} {list}")).await;
+        assert!(
+            printed.contains(expected) && !printed.contains("error:"),
+            "{printed:.300}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn the_status_shows_every_protection_with_a_command_that_ends_it() {
     for kind in ProtectionKind::ALL {
         let status = baton(&protected(kind).await, "status").await;
@@ -149,6 +215,31 @@ async fn the_status_shows_every_protection_with_a_command_that_ends_it() {
         let command = kind.remedy().split('`').nth(1).expect("a command");
         assert!(status.contains(command), "{status}");
     }
+}
+
+#[tokio::test]
+async fn a_locked_out_machine_that_still_runs_is_the_first_problem() {
+    let (world, nodes) = fleet().await;
+    baton(&world, "corrections hold --reason work").await;
+    baton(&world, "power on n1 n2 --yes").await;
+    let never_off = json!([{"op": "add", "path": "/disable_power_off", "value": true}]);
+    world.patch("/v1/nodes/n1", never_off).await.expect(200);
+    for node in &nodes[..2] {
+        world.cluster.apply(Command::NodeEdit(EditNode {
+            node: *node,
+            expect: None,
+            edits: vec![NodeEdit::Protect((ProtectionKind::Lockout, None))],
+        }));
+    }
+    world.power(nodes[1], PowerState::Off);
+    let attention = get(&admin(&world), "/admin/v1/attention").await;
+    assert_eq!(attention[0]["cause"], "failed_stop", "{attention}");
+    assert_eq!(attention[0]["names"], json!(["n1"]));
+    assert!(
+        attention
+            .to_string()
+            .contains("hold on all power corrections")
+    );
 }
 
 #[tokio::test]

@@ -67,6 +67,7 @@ causes! {
         RefusedEvent "refused_event",
     }
     Some("machine") => {
+        FailedStop "failed_stop",
         NoConductor "no_conductor",
         NoRoute "no_route",
         PreviousPassword "previous_password",
@@ -93,6 +94,7 @@ impl Cause {
     pub(super) fn of(problem: NodeProblem<'_>) -> Self {
         use NodeProblem as Node;
         match problem {
+            Node::FailedStop => Self::FailedStop,
             Node::NoConductor => Self::NoConductor,
             Node::NoRoute(_) => Self::NoRoute,
             Node::PreviousPassword => Self::PreviousPassword,

@@ -272,7 +272,9 @@ fn make_exact(problem: &mut Problem, state: &ClusterState, now: WallMs, may_scan
 }
 
 fn scan(state: &ClusterState, reported: &Reported, now: WallMs) -> Scanned {
-    let (mut general, mut others) = (Groups::new(), Groups::new());
+    let mut failed_stops = Groups::new();
+    let mut general = Groups::new();
+    let mut others = Groups::new();
     let together = racks::failing_together(state);
     for node in state.nodes() {
         for mut finding in findings(state, node, reported, now) {
@@ -281,12 +283,15 @@ fn scan(state: &ClusterState, reported: &Reported, now: WallMs) -> Scanned {
             }
             match finding.kind {
                 NodeProblem::Stale(_) => {}
+                NodeProblem::FailedStop => add(&mut failed_stops, node, &finding),
                 kind if is_general(kind) => add(&mut general, node, &finding),
                 _ => add(&mut others, node, &finding),
             }
         }
     }
-    let (mut all, mut others) = (by_cause(general), by_cause(others));
+    let mut all = by_cause(failed_stops);
+    all.extend(by_cause(general));
+    let mut others = by_cause(others);
     // Those that need a decision come first.
     others.sort_by_key(|problem| (problem.decisions.is_empty(), Reverse(problem.count)));
     all.extend(
@@ -318,14 +323,13 @@ async fn problems(admin: &Admin, reported: &Reported) -> (Vec<Problem>, Arc<Scan
 /// Handles `GET /admin/v1/attention`.
 pub(super) async fn list(State(admin): AdminState) -> JsonReply<Vec<Problem>> {
     let (first, scanned) = problems(&admin, &*Reported::fetch(&admin).await).await;
-    JsonReply::of(
-        &first
-            .iter()
-            .chain(&scanned.0)
-            .take(PROBLEMS_MAX)
-            .cloned()
-            .collect(),
-    )
+    // A machine that runs in an emergency comes even before the problems of the cluster.
+    let is_failed_stop = |problem: &Problem| problem.cause == Cause::FailedStop.name();
+    let (failed_stops, others) = scanned
+        .0
+        .split_at(scanned.0.partition_point(is_failed_stop));
+    let all = failed_stops.iter().chain(&first).chain(others);
+    JsonReply::of(&all.take(PROBLEMS_MAX).cloned().collect())
 }
 
 /// Registers `baton_attention` for one scrape.
