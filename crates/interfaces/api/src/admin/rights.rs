@@ -65,6 +65,8 @@ impl Right {
 }
 
 pub(super) const READ: Right = Right::new("baremetal:node:get:driver_info", LocalLogin::ForTenants);
+/// No `POST` works without a login, so that no change can be mistaken for a read.
+pub(super) const READ_BY_POST: Right = Right::new(READ.action, LocalLogin::Always);
 pub(super) const OWN_LOGIN: Right = Right::new(READ.action, LocalLogin::IfOffered);
 /// The handler checks the caller's right for each node or operation.
 pub(super) const PER_ITEM: Right = Right::new(READ.action, LocalLogin::Always);

@@ -2,7 +2,9 @@
 //! OpenAPI document.
 
 use super::openapi::{Describe, Document, Signature};
-use super::rights::{ADMIN, ENROLL, OWN_LOGIN, PER_ITEM, POWER, READ, READ_BMC, Right, Rights};
+use super::rights::{
+    ADMIN, ENROLL, OWN_LOGIN, PER_ITEM, POWER, READ, READ_BMC, READ_BY_POST, Right, Rights,
+};
 use super::{
     Admin, attention, baselines, bmcs, bulk, cluster, compute, conductors, configuration,
     corrections, details, dry_run, enroll, fleet, import, locks, logs, members, nodes, operations,
@@ -79,13 +81,13 @@ fn routes() -> Routes {
             "Problems that need attention, grouped by cause, each with a remedy.")
         .add(GET, "/admin/v1/fleet", READ, fleet::list,
             "Nodes with state, power and conductor, in columns. Numbers are indexes into the lists of names.")
-        .add(POST, "/admin/v1/fleet", READ, fleet::list_by_body,
+        .add(POST, "/admin/v1/fleet", READ_BY_POST, fleet::list_by_body,
             "The nodes for a selector that is too long for a URL. Changes nothing.")
         .add(GET, "/admin/v1/fleet/details", READ, details::list,
             "Model, CPUs, memory, disks, image and problems of up to 200 nodes.")
         .add(GET, "/admin/v1/baselines", READ, baselines::list,
             "Where BIOS settings and firmware versions differ from their baselines.")
-        .add(POST, "/admin/v1/baselines", READ, baselines::list_by_body,
+        .add(POST, "/admin/v1/baselines", READ_BY_POST, baselines::list_by_body,
             "The comparison for a selector that is too long for a URL. Changes nothing.")
         .add(POST, "/admin/v1/nodes/{node}/firmware/read", ADMIN, baselines::read::now,
             "Reads BIOS settings and firmware versions now, and records them.")
