@@ -17,6 +17,7 @@ use baton_cluster::peer::certs::{self, CA_DAYS, CERTIFICATE_DAYS};
 use baton_cluster::{Cluster, Options};
 use baton_config::{Config, Environment};
 use baton_engine::EngineRules;
+use baton_model::duration::counted_in;
 use baton_terminal::output;
 use clap::{Args, Subcommand};
 use std::fs::File;
@@ -81,10 +82,10 @@ pub(crate) enum ClusterCommand {
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
         /// Validity of the conductors' certificates, in days.
-        #[arg(long, default_value_t = CERTIFICATE_DAYS, value_parser = clap::value_parser!(u16).range(1..=7300))]
+        #[arg(long, default_value_t = CERTIFICATE_DAYS, value_parser = counted_in::<u16>("d", 1..=7300))]
         days: u16,
         /// Validity of a new CA certificate, in days.
-        #[arg(long, default_value_t = CA_DAYS, value_parser = clap::value_parser!(u16).range(1..=14600))]
+        #[arg(long, default_value_t = CA_DAYS, value_parser = counted_in::<u16>("d", 1..=14600))]
         ca_days: u16,
     },
 }

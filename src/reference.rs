@@ -13,6 +13,8 @@ const INTRODUCTION: &str = "\
 
 `baton help COMMAND` prints the same descriptions. `baton --version` prints the version and its
 feature level, as `baton X.Y.Z (feature level N)`. A `SELECTOR` [selects nodes](selectors.md).
+Each duration can have a unit: `ms`, `s`, `m`, `h` or `d`, as in `--wait=2h`. If an option names a unit, a plain number has that unit, and
+other durations are rounded up to it.
 Scripts can rely on commands, options, JSON and exit codes, but [not on other output](stability.md).
 ";
 

@@ -63,7 +63,7 @@ pub struct DeployArgs {
     /// machine that does not report counts as failed. `--wait` without a number waits 20 minutes,
     /// which is also the default in a terminal.
     #[arg(long, value_name = "MINUTES", num_args = 0..=1, require_equals = true)]
-    #[arg(value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(value_parser = baton_model::duration::counted_in::<u16>("m", 1..=u16::MAX.into()))]
     #[expect(clippy::option_option, reason = "how clap writes an optional value")]
     wait: Option<Option<u16>>,
     /// Do not wait for the installed system, even in a terminal. A machine is done when its node is

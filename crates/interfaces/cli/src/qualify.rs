@@ -5,6 +5,7 @@ use super::doctor::Recording;
 use super::{AdminClient, ClientError, parse};
 use baton_admin_types as wire;
 use baton_model::causes::with_causes;
+use baton_model::duration::counted_in;
 use baton_model::qualification::{Check, Verdict};
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
@@ -32,7 +33,7 @@ pub struct QualifyArgs {
     #[arg(long, value_name = "CHECK", value_delimiter = ',')]
     skip: Vec<String>,
     /// How long to wait for the console and for each boot. Default: 900.
-    #[arg(long, value_name = "SECONDS")]
+    #[arg(long, value_name = "SECONDS", value_parser = counted_in::<u32>("s", 0..=u32::MAX.into()))]
     timeout: Option<u32>,
     /// Record the test in this new directory: the same files as `baton doctor --record`, and a
     /// transcript of all requests and responses. `baton bmc-sim --tree` replays the recording.

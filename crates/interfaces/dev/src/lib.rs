@@ -20,6 +20,7 @@ mod ports;
 use anyhow::Context as _;
 use baton_bmc_sim::redfish::personality::Personality;
 use baton_bmc_sim::{AgentVersion, Farm, FarmConfig, Guests, Layout, Timing, command};
+use baton_model::duration::counted_in;
 use baton_openstack_sim::{Simulator, section};
 use baton_terminal::output::print;
 use clap::Args;
@@ -50,16 +51,16 @@ pub struct DevArgs {
     #[arg(long, value_name = "NUMBER")]
     redfish: Option<u32>,
     /// Time that a machine needs to change its power state.
-    #[arg(long, default_value_t = 0, value_name = "MILLISECONDS", value_parser = clap::value_parser!(u32).range(0..=600_000))]
+    #[arg(long, default_value_t = 0, value_name = "MILLISECONDS", value_parser = counted_in::<u32>("ms", 0..=600_000))]
     power_delay: u32,
     /// Time that a step of the deploy agent takes in a simulated machine.
-    #[arg(long, default_value_t = 1000, value_name = "MILLISECONDS", value_parser = clap::value_parser!(u32).range(0..=600_000))]
+    #[arg(long, default_value_t = 1000, value_name = "MILLISECONDS", value_parser = counted_in::<u32>("ms", 0..=600_000))]
     step_delay: u32,
     /// Version of the deploy agent in the simulated machines.
     #[arg(long, default_value = "13", value_name = "VERSION")]
     agent_version: AgentVersion,
     /// Interval of power sync.
-    #[arg(long, default_value_t = 10, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=86_400))]
+    #[arg(long, default_value_t = 10, value_name = "SECONDS", value_parser = counted_in::<u32>("s", 1..=86_400))]
     sync_interval: u32,
     /// Vendors of the simulated BMCs, separated by commas: for example idrac, ilo, supermicro, xcc
     /// or openbmc.

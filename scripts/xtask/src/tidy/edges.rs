@@ -43,7 +43,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "baton-openstack-sim",
         ],
     ),
-    ("baton-openstack-sim", &["baton-config"]),
+    ("baton-openstack-sim", &["baton-model", "baton-config"]),
     (
         "baton-provision",
         &["baton-model", "baton-config", "baton-http"],
@@ -95,6 +95,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "baton-dev",
         &[
+            "baton-model",
             "baton-http",
             "baton-terminal",
             "baton-bmc-sim",

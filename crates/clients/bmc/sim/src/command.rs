@@ -6,6 +6,7 @@ use crate::redfish::tree::Tree;
 use crate::rehearsal;
 use crate::switch::SwitchLimits;
 use crate::{Account, AgentVersion, Farm, FarmConfig, FarmError, Guests, Initial, Layout, Timing};
+use baton_model::duration::counted_in;
 use baton_model::port::BoxFuture;
 use clap::builder::ArgPredicate::IsPresent;
 use clap::{Args, ValueEnum};
@@ -86,6 +87,7 @@ pub struct BmcSimArgs {
     power: Option<Power>,
     /// How long a machine takes to change its power, in milliseconds.
     #[arg(long, value_name = "MS", default_value_t = 0)]
+    #[arg(value_parser = counted_in::<u64>("ms", 0..=u64::MAX))]
     power_ms: u64,
     /// Simulate a network switch in front of all BMCs that forwards this many packets per second
     /// and drops the rest.
@@ -127,6 +129,7 @@ pub struct BmcSimArgs {
     #[arg(
         long,
         value_name = "MS",
+        value_parser = counted_in::<u64>("ms", 0..=u64::MAX),
         default_value_t = 1000,
         requires = "boots",
         conflicts_with = "program"

@@ -6,6 +6,7 @@ use crate::args::FormatArgs;
 use crate::import::{IronicLogin, IronicNode, IronicReader, Keystone, secrets};
 use crate::screen::{ask_hidden, password_in};
 use crate::{ClientError, enroll};
+use baton_model::duration::counted_in;
 use baton_model::secret::Secret;
 use baton_model::url::Url;
 use baton_terminal::output::warn;
@@ -40,11 +41,11 @@ pub struct ObserveArgs {
     pub(super) duration: Option<Duration>,
     /// Interval at which baton reads each power state and Ironic's nodes. The interval for sensors
     /// is five times as long.
-    #[arg(long, default_value_t = 120, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=3600))]
+    #[arg(long, default_value_t = 120, value_name = "SECONDS", value_parser = counted_in::<u32>("s", 1..=3600))]
     pub interval: u32,
     /// Report a machine whose power state has differed from Ironic's record for this long. Choose a
     /// time longer than Ironic's `sync_power_state_interval`.
-    #[arg(long, default_value_t = 180, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=86_400))]
+    #[arg(long, default_value_t = 180, value_name = "SECONDS", value_parser = counted_in::<u32>("s", 1..=86_400))]
     pub(super) grace: u32,
     /// Also open an event stream to each Redfish BMC that supports event streams.
     #[arg(long)]
