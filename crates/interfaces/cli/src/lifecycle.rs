@@ -150,7 +150,7 @@ pub enum LifecycleCommand {
         password_file: Option<PathBuf>,
         /// Set a field of the node, by its name in Ironic's API, such as `resource_class=gpu` or
         /// `extra/asset=A7`. Can be repeated. For a JSON value, write `FIELD:=VALUE`, such as
-        /// `automated_clean:=false`.
+        /// `automated_clean:=false`. `traits/CUSTOM_GPU=yes` adds a trait.
         #[arg(long, value_name = "FIELD=VALUE", value_parser = assignment)]
         set: Vec<Value>,
         /// Remove a field of the node. Can be repeated.

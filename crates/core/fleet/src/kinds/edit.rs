@@ -13,6 +13,7 @@ use baton_model::node::keys;
 use baton_model::node::record::NodeRecord;
 use baton_model::url::Url;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 const OTHER_SECRETS: [&str; 3] = [
     "ipmi_hex_kg_key",
@@ -78,6 +79,12 @@ impl Edit<'_> {
     }
 
     fn request(&self, view: &View<'_>) -> Result<Request, Failure> {
+        if self.0.patch.iter().any(is_of_traits) {
+            if !self.0.patch.iter().all(is_of_traits) || self.0.bmc.is_some() {
+                return Err("traits need an edit of their own".into());
+            }
+            return Ok(Request::SetTraits(edited_traits(view.node, &self.0.patch)?));
+        }
         if let Some(request) = self.0.patch.iter().find_map(|one| own_request(one, view)) {
             // Of two requests, the second could be refused after the first has changed the node.
             if self.0.patch.len() > 1 || self.0.bmc.is_some() {
@@ -124,6 +131,46 @@ fn own_request(change: &Value, view: &View<'_>) -> Option<Result<Request, String
         }
         _ => None,
     }
+}
+
+fn is_of_traits(change: &Value) -> bool {
+    let path = change["path"].as_str().unwrap_or_default();
+    path == "/traits" || path.starts_with("/traits/")
+}
+
+fn flag(value: &Value) -> Option<bool> {
+    match value.as_str() {
+        Some("yes" | "true") => Some(true),
+        Some("no" | "false") => Some(false),
+        _ => value.as_bool(),
+    }
+}
+
+/// Applies changes of `/traits`, which is a list, and of `/traits/NAME`, which is a flag.
+fn edited_traits(node: &NodeRecord, patch: &[Value]) -> Result<Vec<Value>, &'static str> {
+    const USAGE: &str =
+        "write `--set traits/NAME=yes`, `--unset traits/NAME` or `--set traits=A,B`";
+    let mut traits = BTreeSet::from_iter(node.traits.iter().map(|name| &**name));
+    for change in patch {
+        let value = match change["op"].as_str() {
+            Some("add" | "replace") => Some(&change["value"]),
+            Some("remove") => None,
+            _ => return Err(USAGE),
+        };
+        let path = change["path"].as_str().unwrap_or_default();
+        match (path.strip_prefix("/traits/"), value) {
+            (Some(name), Some(value)) if flag(value).ok_or(USAGE)? => drop(traits.insert(name)),
+            (Some(name), _) => drop(traits.remove(name)),
+            (None, None) => traits.clear(),
+            (None, Some(Value::String(names))) => traits = names.split(',').collect(),
+            (None, Some(Value::Array(names))) => {
+                let names: Option<_> = names.iter().map(Value::as_str).collect();
+                traits = names.ok_or(USAGE)?;
+            }
+            (None, Some(_)) => return Err(USAGE),
+        }
+    }
+    Ok(traits.into_iter().map(Value::from).collect())
 }
 
 /// Returns the patch for a BMC that has a new address, and is otherwise the same.
