@@ -13,6 +13,17 @@ pub struct SelectQuery {
     pub limit: Option<usize>,
 }
 
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct FleetQuery {
+    #[serde(default)]
+    pub select: String,
+    /// Maximum number of nodes to list.
+    pub limit: Option<usize>,
+    /// The paths of further columns, such as `extra/asset`, separated by commas.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub fields: String,
+}
+
 /// Nodes in columns, each with one element per node. `state`, `conductor`, `group` and `rack` hold
 /// indexes into `states`, `conductors`, `groups` and `racks`.
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
@@ -43,6 +54,9 @@ pub struct Fleet {
     pub address: Vec<Option<String>>,
     /// Indexes of nodes whose installed system has not reported a start.
     pub silent: Vec<usize>,
+    /// The requested columns by their paths, with secrets masked.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub fields: BTreeMap<String, Vec<serde_json::Value>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub warning: Option<String>,
@@ -68,7 +82,7 @@ pub struct FleetDetails {
     pub nodes: Vec<Details>,
 }
 
-#[derive(Serialize, Deserialize, JsonSchema)]
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
 pub struct Details {
     pub name: Box<str>,
     pub model: Option<String>,

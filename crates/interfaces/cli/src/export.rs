@@ -9,9 +9,11 @@ use baton_admin_types as wire;
 use baton_admin_types::Impact;
 use baton_terminal::output;
 use clap::ValueEnum;
+use clap::builder::{NonEmptyStringValueParser, PossibleValue, TypedValueParser};
 use clap_complete::engine::ArgValueCompleter;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, HashMap};
+use std::ffi::OsStr;
 use std::fmt::Write as _;
 use std::net::IpAddr;
 
@@ -28,8 +30,9 @@ pub struct NodesArgs {
     /// `rack=r12` or `state=active`. Default: all nodes.
     #[arg(value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
     select: Vec<String>,
-    /// The columns to print, separated by commas.
-    #[arg(long, value_delimiter = ',', ignore_case = true)]
+    /// The columns to print, separated by commas. A column is the path of any field, such as
+    /// `extra/asset`, `traits`, `firmware/bmc` or `inventory/gpus`, or has a name.
+    #[arg(long, value_delimiter = ',', value_parser = ColumnParser)]
     columns: Vec<Column>,
     /// The output format.
     #[arg(long, conflicts_with_all = ["json", "output"])]
@@ -69,7 +72,7 @@ enum Format {
 
 /// A fact about a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Column {
+enum Fact {
     Name,
     Uuid,
     State,
@@ -94,10 +97,23 @@ enum Column {
     Disks,
 }
 
-impl Column {
+impl Fact {
     fn key(self) -> String {
         let name = self.to_possible_value();
         name.map_or_else(String::new, |name| name.get_name().replace('-', "_"))
+    }
+
+    /// Whether it takes the details of a node, for which the conductor parses its inventory.
+    const fn needs_details(self) -> bool {
+        !matches!(
+            self,
+            Self::Name
+                | Self::State
+                | Self::Power
+                | Self::Maintenance
+                | Self::Conductor
+                | Self::Rack
+        )
     }
 
     fn of(self, (node, details): &Row) -> Value {
@@ -144,6 +160,70 @@ impl Column {
             Self::Disks => Vec::from_iter(row.1.disks.iter().map(disk)).join("; "),
             _ => cell(&self.of(row)),
         }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Column {
+    Fact(Fact),
+    /// The path of a field, which the conductor checks.
+    Field(String),
+}
+
+impl Column {
+    fn all_facts() -> Vec<Self> {
+        Vec::from_iter(Fact::value_variants().iter().copied().map(Self::Fact))
+    }
+
+    fn path(&self) -> Option<&str> {
+        match self {
+            Self::Fact(_) => None,
+            Self::Field(path) => Some(path),
+        }
+    }
+
+    fn key(&self) -> String {
+        match self {
+            Self::Fact(fact) => fact.key(),
+            Self::Field(path) => path.clone(),
+        }
+    }
+
+    fn of(&self, row: &Row) -> Value {
+        match self {
+            Self::Fact(fact) => fact.of(row),
+            Self::Field(path) => row.0.fields.get(path).cloned().unwrap_or_default(),
+        }
+    }
+
+    fn text(&self, row: &Row) -> String {
+        match self {
+            Self::Fact(fact) => fact.text(row),
+            Self::Field(_) => cell(&self.of(row)),
+        }
+    }
+}
+
+/// Takes any text, and offers the facts in the help and for completion.
+#[derive(Clone)]
+struct ColumnParser;
+
+impl TypedValueParser for ColumnParser {
+    type Value = Column;
+
+    fn parse_ref(
+        &self,
+        command: &clap::Command,
+        argument: Option<&clap::Arg>,
+        value: &OsStr,
+    ) -> Result<Column, clap::Error> {
+        let text = NonEmptyStringValueParser::new().parse_ref(command, argument, value)?;
+        Ok(Fact::from_str(&text, true).map_or(Column::Field(text), Column::Fact))
+    }
+
+    fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
+        let facts = Fact::value_variants().iter();
+        Some(Box::new(facts.filter_map(Fact::to_possible_value)))
     }
 }
 
@@ -200,13 +280,20 @@ fn inventory_file(rows: &[Row]) -> String {
 fn yaml(value: &Value) -> String {
     let text = match value {
         Value::String(text) => text,
-        Value::Array(items) if items.iter().any(Value::is_object) => {
+        Value::Array(items) => {
             return format!("[{}]", Vec::from_iter(items.iter().map(yaml)).join(", "));
         }
         Value::Object(fields) => {
-            let pairs = fields
-                .iter()
-                .map(|(key, value)| format!("{key}: {}", yaml(value)));
+            let pairs = fields.iter().map(|(key, value)| {
+                // A tenant can choose the keys in `extra`.
+                let is_plain = !key.is_empty() && *key == identifier(key);
+                let key = if is_plain {
+                    key.clone()
+                } else {
+                    yaml(&json!(key))
+                };
+                format!("{key}: {}", yaml(value))
+            });
             return format!("{{{}}}", Vec::from_iter(pairs).join(", "));
         }
         _ => return value.to_string(),
@@ -221,14 +308,22 @@ fn yaml(value: &Value) -> String {
     )
 }
 
+/// Returns a text as part of the name of a variable or a group.
+fn identifier(text: &str) -> String {
+    text.replace(|letter: char| !letter.is_ascii_alphanumeric(), "_")
+}
+
 fn ansible(rows: &[Row], chosen: &[Column]) -> String {
     let (mut text, mut groups) = ("all:\n  hosts:\n".to_owned(), BTreeMap::<_, String>::new());
     for row in rows {
         let name = json!(row.0.name);
-        let address = Some(("ansible_host".to_owned(), Column::Address.of(row)));
-        let facts = chosen
-            .iter()
-            .map(|column| (format!("baton_{}", column.key()), column.of(row)));
+        let address = Some(("ansible_host".to_owned(), Fact::Address.of(row)));
+        let facts = chosen.iter().map(|column| {
+            (
+                format!("baton_{}", identifier(&column.key())),
+                column.of(row),
+            )
+        });
         writeln!(text, "    {name}:").unwrap_or_default();
         for (key, value) in address
             .into_iter()
@@ -237,9 +332,9 @@ fn ansible(rows: &[Row], chosen: &[Column]) -> String {
         {
             writeln!(text, "      {key}: {}", yaml(&value)).unwrap_or_default();
         }
-        for column in [Column::Rack, Column::State] {
+        for column in [Fact::Rack, Fact::State] {
             if let Value::String(value) = column.of(row) {
-                let word = value.replace(|letter: char| !letter.is_ascii_alphanumeric(), "_");
+                let word = identifier(&value);
                 let hosts = groups
                     .entry(format!("{}_{word}", column.key()))
                     .or_default();
@@ -275,15 +370,15 @@ impl AdminClient {
         args: &NodesArgs,
         warn: &dyn Fn(&str),
     ) -> Result<String, ClientError> {
+        let paths = Vec::from_iter(args.columns.iter().filter_map(Column::path));
         let nodes = self
-            .selected(&selector(&args.select, Impact::Reads)?, warn)
+            .selected_with(&selector(&args.select, Impact::Reads)?, &paths, warn)
             .await?;
         match (args.format, args.form.is_json(), &args.columns[..]) {
             (None, true, []) => Ok(nodes::json(nodes)),
             (None | Some(Format::Table), _, []) => Ok(nodes::table(nodes)),
             (Some(Format::Json), _, []) => {
-                self.export(nodes, Format::Json, Column::value_variants())
-                    .await
+                self.export(nodes, Format::Json, &Column::all_facts()).await
             }
             (None, true, chosen) => self.export(nodes, Format::Json, chosen).await,
             (format, _, chosen) => {
@@ -316,13 +411,8 @@ impl AdminClient {
         Ok(format!("{:#}", json!({"nodes": nodes})))
     }
 
-    /// Formats nodes with their details. Without `chosen` columns, a format has its own.
-    async fn export(
-        &self,
-        nodes: Vec<Node>,
-        format: Format,
-        chosen: &[Column],
-    ) -> Result<String, ClientError> {
+    /// Leaves out the nodes that were deleted meanwhile.
+    async fn with_details(&self, nodes: Vec<Node>) -> Result<Vec<Row>, ClientError> {
         let mut details = HashMap::new();
         for some in nodes.chunks(NAMES_AT_ONCE) {
             let names: Vec<&str> = some.iter().map(|node| node.name.as_str()).collect();
@@ -337,14 +427,36 @@ impl AdminClient {
         let rows = nodes
             .into_iter()
             .filter_map(|node| details.remove(node.name.as_str()).map(|one| (node, one)));
-        let rows: Vec<Row> = rows.collect();
+        Ok(rows.collect())
+    }
+
+    /// Formats nodes with their details. Without `chosen` columns, a format has its own.
+    async fn export(
+        &self,
+        nodes: Vec<Node>,
+        format: Format,
+        chosen: &[Column],
+    ) -> Result<String, ClientError> {
+        let is_detail =
+            |column: &Column| matches!(column, Column::Fact(fact) if fact.needs_details());
+        let rows = if chosen.is_empty() || format == Format::Ansible || chosen.iter().any(is_detail)
+        {
+            self.with_details(nodes).await?
+        } else {
+            Vec::from_iter(
+                nodes
+                    .into_iter()
+                    .map(|node| (node, wire::Details::default())),
+            )
+        };
         // Without the BMC, a file creates no nodes.
-        if format == Format::Csv && (chosen.is_empty() || chosen.contains(&Column::Bmc)) {
+        if format == Format::Csv && (chosen.is_empty() || chosen.contains(&Column::Fact(Fact::Bmc)))
+        {
             let omitted = rows.iter().map(|(_, one)| one.further_settings.clone());
             let advice = "for another site, use `--format inventory`";
             warn_of_omitted(&rows, omitted.collect(), advice);
         }
-        let keys: Vec<String> = chosen.iter().map(|column| column.key()).collect();
+        let keys: Vec<String> = chosen.iter().map(Column::key).collect();
         let values = |row| chosen.iter().map(move |column| column.of(row));
         let texts = |row| chosen.iter().map(move |column| column.text(row));
         let text = match format {
@@ -354,7 +466,10 @@ impl AdminClient {
             Format::Csv => {
                 let cells = rows.iter().map(|row| texts(row).collect());
                 let header: Vec<&str> = keys.iter().map(String::as_str).collect();
-                let is_number = |column: &Column| matches!(column, Column::Cpus | Column::MemoryMb);
+                let is_number = |column: &Column| {
+                    let mut values = rows.iter().map(|row| column.of(row));
+                    values.all(|value| value.is_number() || value.is_null())
+                };
                 let numbers = Vec::from_iter(chosen.iter().map(is_number));
                 baton_inventory::write_csv_with_numbers(
                     &header,
@@ -362,7 +477,7 @@ impl AdminClient {
                     &numbers,
                 )
             }
-            Format::Ansible if chosen.is_empty() => ansible(&rows, Column::value_variants()),
+            Format::Ansible if chosen.is_empty() => ansible(&rows, &Column::all_facts()),
             Format::Ansible => ansible(&rows, chosen),
             Format::Json => {
                 let objects = rows

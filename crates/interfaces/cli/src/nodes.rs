@@ -4,7 +4,7 @@ use super::status::columns;
 use super::{AdminClient, ClientError, parse};
 use baton_admin_types as wire;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A node as `/admin/v1/fleet` reports it.
 pub(super) struct Node {
@@ -19,6 +19,8 @@ pub(super) struct Node {
     is_silent: bool,
     pub(super) is_in_maintenance: bool,
     pub(super) is_protected: bool,
+    /// The requested fields by their paths.
+    pub(super) fields: BTreeMap<String, Value>,
 }
 
 /// Turns the columns into nodes, sorted by name.
@@ -46,6 +48,9 @@ fn read(fleet: &wire::Fleet) -> Vec<Node> {
         is_silent: silent.contains(&row),
         is_in_maintenance: in_maintenance.contains(&row),
         is_protected: protected.contains(&row),
+        fields: (fleet.fields.iter())
+            .filter_map(|(path, column)| Some((path.clone(), column.get(row)?.clone())))
+            .collect(),
     };
     let names = fleet.name.iter().map(AsRef::as_ref);
     let mut nodes: Vec<Node> = names.enumerate().map(node).collect();
@@ -91,12 +96,27 @@ impl AdminClient {
         select: &str,
         warn: &dyn Fn(&str),
     ) -> Result<Vec<Node>, ClientError> {
-        let query = wire::SelectQuery {
+        self.selected_with(select, &[], warn).await
+    }
+
+    /// Like [`Self::selected`], with the fields at these paths.
+    pub(super) async fn selected_with(
+        &self,
+        select: &str,
+        paths: &[&str],
+        warn: &dyn Fn(&str),
+    ) -> Result<Vec<Node>, ClientError> {
+        let query = wire::FleetQuery {
             select: select.to_owned(),
             limit: None,
+            fields: paths.join(","),
         };
         let path = "/admin/v1/fleet";
         let fleet: wire::Fleet = parse(&self.get_selection(path, path, &query).await?)?;
+        if let Some(path) = paths.iter().find(|path| !fleet.fields.contains_key(**path)) {
+            let text = format!("the conductor's version has no column `{path}`");
+            return Err(ClientError::new(text));
+        }
         if let Some(warning) = &fleet.warning {
             warn(warning);
         }

@@ -3,11 +3,12 @@
 
 use super::error::AdminError;
 use super::reported::Reported;
-use super::select::Matcher;
+use super::select::{FieldColumns, FieldReader, Matcher};
 use super::trouble::{Finding, findings};
 use super::typed::{JsonBody, JsonReply, JsonResult};
 use super::{Admin, AdminState};
 use crate::cluster::scan::blocking;
+use crate::http::identity::Identity;
 use axum::extract::{Query, State};
 use baton_admin_types as wire;
 use baton_admin_types::{Impact, Selector};
@@ -17,7 +18,7 @@ use baton_model::state::ClusterState;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use wire::SelectQuery;
+use wire::FleetQuery;
 
 /// Interns strings that many nodes share, so that each is sent only once.
 #[derive(Default)]
@@ -55,12 +56,15 @@ pub(super) fn attention_level(node: &NodeRecord, findings: &[Finding<'_>]) -> u8
 /// number of nodes, matching or not, and a warning about the selector. Call it in [`blocking`].
 fn each_selected(
     admin: &Admin,
+    caller: &Identity,
     state: &ClusterState,
     select: &str,
     (impact, skips_unknown): (Impact, bool),
     mut visit: impl FnMut(&ClusterState, &Arc<NodeRecord>),
 ) -> Result<(usize, Option<String>), AdminError> {
-    let selector = Matcher::of_request(select, state).map_err(AdminError::of_select)?;
+    let reader = FieldReader::new(&admin.ports.policy, caller);
+    let selector = Matcher::of_request(select, state, reader)?;
+    let unknown_field = selector.check_fields(state, impact)?;
     // Clients warn of their own arguments.
     Selector::new([select])
         .check(impact)
@@ -82,18 +86,23 @@ fn each_selected(
     let warning = impact.judge(slip).map_err(AdminError::of_select)?;
     Ok((
         state.node_count(),
-        skipped.or(warning).or_else(|| selector.unused_term(state)),
+        skipped
+            .or(unknown_field)
+            .or(warning)
+            .or_else(|| selector.unused_term(state)),
     ))
 }
 
 /// Returns the nodes that match `select`, sorted by name, and a warning about the selector. This is
-/// for requests that change nodes, so an empty selector is an error.
+/// for requests that change nodes, so an empty selector is an error. Their route must need the
+/// right `ADMIN`, because the selector can compare any field.
 pub(super) fn selected(
     admin: &Admin,
     select: &str,
 ) -> Result<(Vec<Arc<NodeRecord>>, Option<String>), AdminError> {
     selected_in(
         admin,
+        &Identity::Admin(None),
         &admin.ports.state.copy(),
         select,
         Impact::Changes,
@@ -105,6 +114,7 @@ pub(super) fn selected(
 /// no node has is only a warning.
 pub(super) fn selected_in(
     admin: &Admin,
+    caller: &Identity,
     state: &ClusterState,
     select: &str,
     impact: Impact,
@@ -112,10 +122,14 @@ pub(super) fn selected_in(
 ) -> Result<(Vec<Arc<NodeRecord>>, Option<String>), AdminError> {
     blocking(|| {
         let mut nodes = Vec::new();
-        let (_, warning) =
-            each_selected(admin, state, select, (impact, skips_unknown), |_, node| {
-                nodes.push(Arc::clone(node))
-            })?;
+        let (_, warning) = each_selected(
+            admin,
+            caller,
+            state,
+            select,
+            (impact, skips_unknown),
+            |_, node| nodes.push(Arc::clone(node)),
+        )?;
         nodes.sort_by_cached_key(|node| node.label());
         Ok((nodes, warning))
     })
@@ -124,31 +138,37 @@ pub(super) fn selected_in(
 /// `GET /admin/v1/fleet?select=state=active`.
 pub(super) async fn list(
     State(admin): AdminState,
-    Query(query): Query<SelectQuery>,
+    caller: Identity,
+    Query(query): Query<FleetQuery>,
 ) -> JsonResult<wire::Fleet> {
     let reported = Reported::recent(&admin).await;
-    blocking(|| Ok(JsonReply::of(&columns(&admin, &reported, &query)?)))
+    blocking(|| Ok(JsonReply::of(&columns(&admin, &caller, &reported, &query)?)))
 }
 
 /// `POST /admin/v1/fleet`
 pub(super) async fn list_by_body(
     admin: AdminState,
-    body: JsonBody<SelectQuery>,
+    caller: Identity,
+    body: JsonBody<FleetQuery>,
 ) -> JsonResult<wire::Fleet> {
     let query = body.parse(r#"{"select": "<selector>"}"#)?;
-    list(admin, Query(query)).await
+    list(admin, caller, Query(query)).await
 }
 
 fn columns(
     admin: &Admin,
+    caller: &Identity,
     reported: &Reported,
-    query: &SelectQuery,
+    query: &FleetQuery,
 ) -> Result<wire::Fleet, AdminError> {
     let (mut fleet, mut matching) = (wire::Fleet::default(), 0);
     let [mut states, mut conductors, mut groups, mut racks] = <[StringTable; 4]>::default();
     let (state, now) = (admin.ports.state.copy(), admin.ports.env.clock.wall());
+    let reader = FieldReader::new(&admin.ports.policy, caller);
+    let mut fields = FieldColumns::new(&query.fields, reader)?;
     let (total, warning) = each_selected(
         admin,
+        caller,
         &state,
         &query.select,
         (Impact::Reads, false),
@@ -170,6 +190,7 @@ fn columns(
             let address = started.flatten().map(|started| started.address.to_string());
             fleet.address.push(address);
             fleet.name.push(node.label());
+            fields.add_row(state, node);
             let provision = node.provision_state.as_str();
             fleet.state.push(states.index_of(provision));
             let conductor = state.owner(node).map(|conductor| state.host_of(conductor));
@@ -189,7 +210,8 @@ fn columns(
     fleet.total = total;
     fleet.matching = matching;
     fleet.states = states.list();
-    fleet.warning = warning;
+    fleet.warning = warning.or_else(|| fields.warning());
+    fleet.fields = fields.finish()?;
     fleet.conductors = conductors.list();
     fleet.owners.clone_from(&fleet.conductors);
     fleet.owner.clone_from(&fleet.conductor);

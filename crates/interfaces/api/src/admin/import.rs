@@ -124,6 +124,7 @@ pub(super) async fn select(
     blocking(|| records.for_each(|record| state.load(Stored::Node(record.into()))));
     let nodes = selected_in(
         &admin,
+        &crate::http::identity::Identity::Anonymous,
         &state,
         &select,
         baton_admin_types::Impact::Changes,

@@ -4,14 +4,21 @@
 //! first eight characters of a UUID, a host range (`node[01-40]`) and an address block (a subnet of
 //! BMCs in CIDR notation). The dashboard, its URL and the command line use the same syntax.
 
+mod columns;
+mod field;
 mod image;
 mod index;
 mod pattern;
 mod search;
 
+pub(super) use self::columns::FieldColumns;
+pub(super) use self::field::FieldReader;
+
+use self::field::{FieldFilter, FieldPath, PATHS_MAX};
 use self::pattern::{HostRange, split_list};
+use super::error::AdminError;
 use super::trouble::{has_log_alarm, held_for, power_word};
-use baton_admin_types::Selector;
+use baton_admin_types::{Impact, Selector};
 use baton_model::hardware::bmc_target;
 use baton_model::ids::WallMs;
 use baton_model::machine::Health;
@@ -57,6 +64,9 @@ pub(super) struct Matcher {
     /// matched.
     of_uuids: OnceLock<Vec<String>>,
     tests: Vec<NodeFilter>,
+    /// The filters whose key is the path of a field.
+    fields: Vec<FieldFilter>,
+    reader: FieldReader,
 }
 
 /// An identifier of a machine other than its node's name.
@@ -272,7 +282,7 @@ impl Matcher {
         let mut selector = Self::default();
         for word in text.split_whitespace() {
             if Selector::is_filter(word) {
-                selector.tests.push(NodeFilter::parse(word)?);
+                selector.add_filter(word)?;
             } else {
                 selector.typed.extend(word.split(',').map(str::to_owned));
                 let word = word.to_lowercase();
@@ -289,6 +299,7 @@ impl Matcher {
             (selector.ranges.len(), RANGES_MAX, "host ranges"),
             (others.max(selector.tests.len()), WORDS_MAX, "terms"),
             (values.sum(), NAMES_MAX, "values"),
+            (selector.fields.len(), PATHS_MAX, "paths of fields"),
         ] {
             if count > max {
                 return Err(format!("the selector has more than {max} {what}"));
@@ -300,15 +311,42 @@ impl Matcher {
     /// Parses the selector of a request.
     ///
     /// # Errors
-    /// A term is invalid, a value of `owner` fits a conductor, or `owner=none` excludes no node.
+    /// A term is invalid, or has a field that the caller may not read.
+    pub(super) fn of_request(
+        text: &str,
+        state: &ClusterState,
+        reader: FieldReader,
+    ) -> Result<Self, AdminError> {
+        let selector = Self::parse(text).map_err(AdminError::of_select)?;
+        selector
+            .check_owners(state)
+            .map_err(AdminError::of_select)?;
+        for filter in &selector.fields {
+            reader.check(&filter.path)?;
+        }
+        Ok(Self { reader, ..selector })
+    }
+
+    /// Returns a warning about a path or an excluded value that no node has.
+    ///
+    /// # Errors
+    /// The same, if the request changes machines. Such a filter can match the whole fleet.
+    pub(super) fn check_fields(
+        &self,
+        state: &ClusterState,
+        impact: Impact,
+    ) -> Result<Option<String>, AdminError> {
+        match field::slip(&self.fields, &self.reader, state) {
+            Some(slip) if impact != Impact::Reads => Err(AdminError::of_select(slip)),
+            warning => Ok(warning),
+        }
+    }
+
+    /// Refuses a value of `owner` that fits a conductor, and an `owner=none` that excludes no node.
     /// `owner` used to stand for `conductor`, and a script that means that would select other nodes
     /// than it expects.
-    pub(super) fn of_request(text: &str, state: &ClusterState) -> Result<Self, String> {
-        let selector = Self::parse(text)?;
-        let owners = selector
-            .tests
-            .iter()
-            .filter(|test| test.of == FilterKey::Owner);
+    fn check_owners(&self, state: &ClusterState) -> Result<(), String> {
+        let owners = self.tests.iter().filter(|test| test.of == FilterKey::Owner);
         for test in owners {
             let mut hosts = state.conductors().values().map(|one| &*one.host);
             if let Some(host) = hosts.find(|host| test.matches(host)) {
@@ -329,7 +367,22 @@ impl Matcher {
                 );
             }
         }
-        Ok(selector)
+        Ok(())
+    }
+
+    /// A key such as `owner` wins against the field of the same name.
+    fn add_filter(&mut self, word: &str) -> Result<(), String> {
+        let key = word.split(['=', '<', '>']).next().unwrap_or_default();
+        let key = key.strip_suffix('!').unwrap_or(key);
+        let is_key = KEYS.iter().any(|(name, _)| *name == key);
+        match FieldPath::parse(key).filter(|_| !is_key) {
+            Some(path) => {
+                let condition = word.strip_prefix(key).unwrap_or_default();
+                self.fields.push(FieldFilter::parse(path, condition)?);
+            }
+            None => self.tests.push(NodeFilter::parse(word)?),
+        }
+        Ok(())
     }
 
     fn add_name(&mut self, name: &str) -> Result<(), String> {
@@ -456,6 +509,12 @@ impl Matcher {
         let has_no_names = self.names.is_empty() && self.patterns.is_empty() && !self.has_groups();
         (has_no_names || self.names(state, node, 0))
             && self.tests.iter().all(|test| test.fits(state, node, now))
+            && self.fits_fields(state, node)
+    }
+
+    fn fits_fields(&self, state: &ClusterState, node: &NodeRecord) -> bool {
+        let mut filters = self.fields.iter();
+        filters.all(|filter| filter.fits(&self.reader, state, node))
     }
 
     /// Warns of a pattern or a host range that matches nothing, which other names would hide.
@@ -512,7 +571,10 @@ impl NodeFilter {
         let known = KEYS.iter().find(|(name, _)| *name == key);
         let (_, of) = *known.ok_or_else(|| {
             let names = KEYS.map(|(name, _)| name).join(", ");
-            format!("unknown filter '{key}'; use a name, age>10m, or one of {names}")
+            format!(
+                "unknown filter '{key}'; use a name, age>10m, the path of a field such as \
+                 extra/asset, or one of {names}"
+            )
         })?;
         let value = value.to_lowercase();
         let (mut wanted, mut ranges) = (Vec::new(), Vec::new());

@@ -148,8 +148,9 @@ async fn inspect(
     let mut inventory = json!({ "inventory": inventory(guest) });
     let collectors = kernel.get("ipa-inspection-collectors").unwrap_or_default();
     if collectors.contains("pci-devices") {
-        inventory["pci_devices"] =
-            json!([{"vendor_id": "10de", "product_id": "1eb8", "bus": "0000:3b:00.0"}]);
+        inventory["pci_devices"] = json!([
+            {"vendor_id": "10de", "product_id": "1eb8", "class": "030200", "bus": "0000:3b:00.0"},
+        ]);
     }
     let declares = version.declares_inventory();
     for _ in 0..REPORTS_MAX {

@@ -7,10 +7,11 @@ mod wanted;
 
 use self::wanted::BaselineValue;
 use super::error::AdminError;
-use super::select::Matcher;
+use super::select::{FieldReader, Matcher};
 use super::typed::{JsonBody, JsonReply, JsonResult};
 use super::{Admin, AdminState};
 use crate::cluster::scan::blocking;
+use crate::http::identity::Identity;
 use axum::extract::{Query, State};
 use baton_admin_types as wire;
 use baton_fleet::backend::Comparison;
@@ -193,23 +194,30 @@ fn compare(
 /// Handles `GET /admin/v1/baselines`.
 pub(super) async fn list(
     State(admin): AdminState,
+    caller: Identity,
     Query(query): Query<wire::BaselineQuery>,
 ) -> JsonResult<wire::Baselines> {
-    blocking(|| report(&admin, query))
+    blocking(|| report(&admin, &caller, query))
 }
 
 /// `POST /admin/v1/baselines`
 pub(super) async fn list_by_body(
     admin: AdminState,
+    caller: Identity,
     body: JsonBody<wire::BaselineQuery>,
 ) -> JsonResult<wire::Baselines> {
     let query = body.parse(r#"{"select": "<selector>"}"#)?;
-    list(admin, Query(query)).await
+    list(admin, caller, Query(query)).await
 }
 
-fn report(admin: &Admin, query: wire::BaselineQuery) -> JsonResult<wire::Baselines> {
+fn report(
+    admin: &Admin,
+    caller: &Identity,
+    query: wire::BaselineQuery,
+) -> JsonResult<wire::Baselines> {
     let state = &admin.ports.state.copy();
-    let selector = Matcher::of_request(&query.select, state).map_err(AdminError::of_select)?;
+    let reader = FieldReader::new(&admin.ports.policy, caller);
+    let selector = Matcher::of_request(&query.select, state, reader)?;
     let runbooks: Vec<_> = match &query.runbook {
         Some(name) => vec![named(admin, name)?],
         None => {

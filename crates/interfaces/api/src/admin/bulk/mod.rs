@@ -17,6 +17,7 @@ use super::fleet::selected_in;
 use super::{Admin, AdminState, operations};
 use crate::admin::typed::{JsonBody, JsonReply, JsonResult, Lines};
 use crate::cluster::scan::blocking;
+use crate::http::identity::Identity;
 use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
 use baton_admin_types::{BulkLine, BulkPreview, BulkQuery, BulkRequest, Impact, PreviewQuery};
@@ -96,14 +97,21 @@ impl Plan {
     /// an emergency power-off. An action that erases skips the hosts of conductors in the same way.
     fn new(
         admin: &Admin,
+        identity: &Identity,
         records: &ClusterState,
         action: Action,
         select: &str,
         skip_unknown: bool,
     ) -> Result<Self, AdminError> {
         let skips_unknown = skip_unknown && matches!(action, Action::Power(_));
-        let (mut nodes, mut warning) =
-            selected_in(admin, records, select, action.impact(), skips_unknown)?;
+        let (mut nodes, mut warning) = selected_in(
+            admin,
+            identity,
+            records,
+            select,
+            action.impact(),
+            skips_unknown,
+        )?;
         let all = nodes.len();
         let mut is_mixed_list = false;
         if let Action::Power(request) = action {
@@ -148,6 +156,7 @@ pub(super) async fn preview(
     State(admin): AdminState,
     Path(action): Path<String>,
     Query(query): Query<PreviewQuery>,
+    identity: Identity,
     caller: Result<Caller, AdminError>,
 ) -> JsonResult<BulkPreview> {
     let action = parse(&action)?;
@@ -158,28 +167,37 @@ pub(super) async fn preview(
         Action::Deploy | Action::Remove => caller.map(|one| one.provided()).unwrap_or_default(),
         _ => Provided::default(),
     };
-    blocking(|| describe(&admin, provided, &records, action, &query))
+    blocking(|| describe(&admin, &identity, provided, &records, action, &query))
 }
 
 /// `POST /admin/v1/bulk/{action}/preview`
 pub(super) async fn preview_by_body(
     admin: AdminState,
     action: Path<String>,
+    identity: Identity,
     caller: Result<Caller, AdminError>,
     body: JsonBody<PreviewQuery>,
 ) -> JsonResult<BulkPreview> {
     let query = body.parse(r#"{"select": "<selector>"}"#)?;
-    preview(admin, action, Query(query), caller).await
+    preview(admin, action, Query(query), identity, caller).await
 }
 
 fn describe(
     admin: &Admin,
+    identity: &Identity,
     provided: Provided,
     records: &ClusterState,
     action: Action,
     query: &PreviewQuery,
 ) -> JsonResult<BulkPreview> {
-    let plan = Plan::new(admin, records, action, &query.select, query.skip_unknown)?;
+    let plan = Plan::new(
+        admin,
+        identity,
+        records,
+        action,
+        &query.select,
+        query.skip_unknown,
+    )?;
     let limit = query.limit.unwrap_or(usize::MAX);
     let listed = plan.nodes.iter().take(limit);
     let is_active: fn(&NodeRecord) -> bool = match action {
@@ -248,6 +266,7 @@ fn check_last_step(
 pub(super) async fn run(
     Path(word): Path<String>,
     Query(query): Query<BulkQuery>,
+    identity: Identity,
     caller: Caller,
     body: JsonBody<BulkRequest>,
 ) -> Result<Lines<BulkLine>, AdminError> {
@@ -278,6 +297,7 @@ pub(super) async fn run(
     let mut plan = blocking(|| {
         Plan::new(
             &admin,
+            &identity,
             &records,
             action,
             &request.select,

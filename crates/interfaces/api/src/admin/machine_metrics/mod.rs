@@ -6,9 +6,10 @@ mod names;
 mod samples;
 
 use super::error::AdminError;
-use super::select::Matcher;
+use super::select::{FieldReader, Matcher};
 use super::{Admin, AdminState};
 use crate::cluster::scan::blocking;
+use crate::http::identity::Identity;
 use axum::body::Body;
 use axum::extract::{Query, State};
 use axum::http::{StatusCode, header};
@@ -39,11 +40,12 @@ pub(super) struct ScrapeQuery {
 
 pub(super) async fn scrape(
     State(admin): AdminState,
+    caller: Identity,
     Query(query): Query<ScrapeQuery>,
 ) -> Result<Response, AdminError> {
     let unavailable = |text| AdminError::new(StatusCode::SERVICE_UNAVAILABLE, text);
-    let selector = Matcher::of_request(&query.select, &admin.ports.state.copy())
-        .map_err(AdminError::of_select)?;
+    let reader = FieldReader::new(&admin.ports.policy, &caller);
+    let selector = Matcher::of_request(&query.select, &admin.ports.state.copy(), reader)?;
     // A conductor that is cut off would report old values for nodes that others have taken over.
     let lease = async {
         while admin.ports.lease.remaining().is_zero() {

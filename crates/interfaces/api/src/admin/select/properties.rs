@@ -2,6 +2,8 @@
 //! results are compared with a simple reference implementation of each selector term.
 
 use super::*;
+use crate::http::identity::Identity;
+use crate::http::policy::Policy;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
 use baton_model::node::power::PowerState;
@@ -9,10 +11,12 @@ use baton_model::state::Stored;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use uuid::Uuid;
 
 const NOW: WallMs = WallMs(100_000);
+
+static POLICY: LazyLock<Policy> = LazyLock::new(Policy::default);
 
 /// Reference implementation of `*`, without regard to speed.
 fn glob(pattern: &[char], text: &[char]) -> bool {
@@ -42,6 +46,8 @@ fn fleet(name: &'static str) -> impl Strategy<Value = ClusterState> {
                 node.serial = n;
                 node.name = Some(name.into());
                 node.power_state = power;
+                let properties = serde_json::json!({"group": group, "disks": [{"size": age_s}]});
+                node.properties = Json::parse(&properties.to_string()).unwrap();
                 node.conductor_group = group.into();
                 node.interfaces.power = "ipmitool".into();
                 let address = format!(r#"{{"ipmi_address": "10.0.0.1{n}"}}"#);
@@ -53,7 +59,10 @@ fn fleet(name: &'static str) -> impl Strategy<Value = ClusterState> {
 }
 
 fn chosen(state: &ClusterState, text: &str) -> Vec<NodeId> {
-    let selector = Matcher::parse(text).unwrap();
+    let selector = Matcher {
+        reader: FieldReader::new(&POLICY, &Identity::Admin(None)),
+        ..Matcher::parse(text).unwrap()
+    };
     ids(state, |node| selector.matches(state, node, NOW))
 }
 
@@ -74,6 +83,8 @@ enum Condition {
     Power(&'static str, bool),
     Group(Vec<String>, bool),
     Older(u64, bool),
+    Property(Vec<String>, bool),
+    Larger(u64, bool),
 }
 
 impl Condition {
@@ -83,6 +94,9 @@ impl Condition {
                 .prop_map(|(state, is)| Self::Power(state, is)),
             (vec("[gH*]{0,2}", 1..3), any::<bool>()).prop_map(|(all, is)| Self::Group(all, is)),
             (0..100_u64, any::<bool>()).prop_map(|(seconds, is)| Self::Older(seconds, is)),
+            (vec("[gH*]{1,2}|none", 1..3), any::<bool>())
+                .prop_map(|(all, is)| Self::Property(all, is)),
+            (0..100_u64, any::<bool>()).prop_map(|(size, is)| Self::Larger(size, is)),
         ]
     }
 
@@ -93,6 +107,11 @@ impl Condition {
             Self::Group(all, is) => format!("group{}{}", operator(*is), all.join(",")),
             Self::Older(seconds, true) => format!("age>{seconds}s"),
             Self::Older(seconds, false) => format!("age<{seconds}s"),
+            Self::Property(all, is) => {
+                format!("properties/group{}{}", operator(*is), all.join(","))
+            }
+            Self::Larger(size, true) => format!("properties/disks/size>{size}"),
+            Self::Larger(size, false) => format!("properties/disks/size<{size}"),
         }
     }
 
@@ -106,6 +125,16 @@ impl Condition {
                 all.iter().any(|one| matches(one, &node.conductor_group)) == *is
             }
             Self::Older(seconds, is) => (NOW.0 - node.created_at.0 > seconds * 1000) == *is,
+            // `fleet` copies the group and the age into the properties.
+            Self::Property(all, is) => {
+                let fits = |pattern: &String| match &*node.conductor_group {
+                    "" => pattern == "none",
+                    group => matches(pattern, group),
+                };
+                all.iter().any(fits) == *is
+            }
+            Self::Larger(size, true) => NOW.0 - node.created_at.0 > size * 1000,
+            Self::Larger(size, false) => NOW.0 - node.created_at.0 < size * 1000,
         }
     }
 }
@@ -205,10 +234,10 @@ proptest! {
     /// The parser must never silently drop a word, because the selector would then match more nodes
     /// than intended.
     #[test]
-    fn every_word_counts_or_is_refused(word in "(age|power|state|group|owner|x)?[!=<>]{0,2}[^\\s]{1,6}") {
+    fn every_word_counts_or_is_refused(word in "(age|power|state|group|owner|x|traits|extra/a?)?[!=<>]{0,2}[^\\s]{1,6}") {
         if let Ok(selector) = Matcher::parse(&word) {
             let names = selector.names.len() + selector.ranges.len() + selector.blocks.len();
-            let terms = names + selector.patterns.len() + selector.tests.len();
+            let terms = names + selector.patterns.len() + selector.tests.len() + selector.fields.len();
             prop_assert!(terms == 1 || terms > 1 && word.contains(','));
         }
     }
