@@ -6,6 +6,7 @@ mod groups;
 pub(crate) mod ini;
 
 use crate::address;
+use crate::disk::DiskKeys;
 use crate::draft::{Draft, Field};
 use crate::entry::{self, Entries, Object, object};
 use crate::list::{FileError, Inventory, List, joined};
@@ -173,6 +174,7 @@ fn flattened(variables: Object) -> Object {
 
 fn machine(name: &str, variables: Object, entries: &mut Entries) -> Result<Machine, String> {
     let (mut draft, mut used) = (Draft::default(), Vec::new());
+    let mut disk = DiskKeys::default();
     draft.set(Field::Name, name)?;
     let mut variables = object("the host", Value::Object(variables))?;
     drop_second_protocol(&mut variables);
@@ -195,10 +197,11 @@ fn machine(name: &str, variables: Object, entries: &mut Entries) -> Result<Machi
             // Without it, baton would switch another machine or overwrite another disk.
             let text = "is not read from an Ansible inventory: enroll this host in another format";
             return Err(format!("`{key}` {text}"));
-        } else {
+        } else if !disk.read(&key, value.get("__ansible_unsafe").unwrap_or(&value)) {
             entries.ignore(&key);
         }
     }
+    draft.set_disk(disk.finish());
     entries.set_by_title(&mut draft, used)?;
     Ok(draft.finish()?)
 }

@@ -1,7 +1,7 @@
 //! Builds a [`Machine`] from single values, with the same checks for all formats.
 
 use crate::address::{self, Cause};
-use crate::machine::{Bmc, Machine, Protocol, StaticAddress};
+use crate::machine::{Bmc, Machine, NamedDisk, Protocol, StaticAddress};
 use baton_model::hardware::root_device::{check_hints, choice::hint_for_device};
 use baton_model::hardware::{Slot, general_interface, known_interface};
 use baton_model::secret::Secret;
@@ -204,6 +204,10 @@ impl Draft {
         hints.insert(name.into(), value);
         self.insert_in("properties", "root_device", hints);
         Ok(())
+    }
+
+    pub(crate) fn set_disk(&mut self, disk: Option<NamedDisk>) {
+        self.machine.disk = disk;
     }
 
     fn boot_as_in(&mut self, scheme: &str) {

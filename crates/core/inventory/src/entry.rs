@@ -2,6 +2,7 @@
 //! `baremetal create` do not contradict each other, so one reader takes them all.
 
 use crate::address::{self, Cause};
+use crate::disk::DiskKeys;
 use crate::draft::{Draft, Field, interface, is_blank, is_placeholder};
 use crate::list::{List, joined};
 use crate::machine::{Machine, Protocol};
@@ -143,11 +144,15 @@ impl Entries {
     /// `name` is the key of the entry in a file of Bifrost.
     pub(crate) fn machine(&mut self, name: Option<String>, node: Value) -> Result<Machine, String> {
         let mut node = object("the entry", node)?;
+        let mut disk = DiskKeys::default();
         if let Some(name) = name {
             node.entry("name").or_insert(name.into());
             // It names an image, which is the business of `baton deploy`.
-            if node.remove("instance_info").is_some() {
+            if let Some(info) = node.remove("instance_info") {
                 self.ignore("instance_info");
+                if let Some(hints) = info.get("root_device") {
+                    disk.read("instance_info.root_device", hints);
+                }
             }
         }
         let mut draft = Draft::default();
@@ -171,6 +176,8 @@ impl Entries {
                 others.push((key, value));
             }
         }
+        others.retain(|(key, value)| meaning(key).is_some() || !disk.read(key, value));
+        draft.set_disk(disk.finish());
         self.set_by_title(&mut draft, others)?;
         Ok(draft.finish()?)
     }
@@ -225,11 +232,7 @@ impl Entries {
         draft: &mut Draft,
         values: Vec<(String, Value)>,
     ) -> Result<(), String> {
-        let meaning = |(key, _): &(String, Value)| match property(key) {
-            Some(field) => Some((field, Rank::Certain)),
-            None => title::meaning(&title::key(key)),
-        };
-        let mut meanings: Vec<_> = values.iter().map(meaning).collect();
+        let mut meanings: Vec<_> = values.iter().map(|(key, _)| meaning(key)).collect();
         title::choose(&mut meanings).map_err(|(one, other)| {
             format!(
                 "`{}` and `{}` mean the same: remove one",
@@ -337,6 +340,13 @@ pub(crate) fn list(value: Value) -> Vec<Value> {
         Value::Array(items) => items,
         Value::Null => Vec::new(),
         single => vec![single],
+    }
+}
+
+fn meaning(key: &str) -> Option<(Field, Rank)> {
+    match property(key) {
+        Some(field) => Some((field, Rank::Certain)),
+        None => title::meaning(&title::key(key)),
     }
 }
 

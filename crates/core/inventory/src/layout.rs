@@ -3,6 +3,7 @@
 
 use crate::address;
 use crate::cell::{Kind, Record};
+use crate::disk::Meaning;
 use crate::draft::{Field, is_placeholder};
 use crate::list::{FileError, List, joined};
 use crate::title::{self, Rank};
@@ -63,6 +64,8 @@ pub(crate) struct Layout {
     /// The tool whose format this is.
     pub(crate) format: Option<&'static str>,
     pub(crate) columns: Vec<Column>,
+    /// The positions and titles of the other columns that may name the disk of the system.
+    pub(crate) disks: Vec<(usize, String)>,
     /// The number of columns up to the last title.
     pub(crate) titled: usize,
     /// The number of cells in the header, including empty ones.
@@ -182,6 +185,7 @@ impl Layout {
         Some(Self {
             format: Some(format),
             columns: columns.iter().map(column).collect(),
+            disks: Vec::new(),
             titled,
             width: titled,
             is_padded: is_padded(record),
@@ -277,6 +281,10 @@ impl Layout {
                 )
             };
             let field = meaning.map(|(field, _)| field);
+            let disk = Meaning::of(header.text(index)).filter(|_| field.is_none());
+            if disk.is_some() {
+                layout.disks.push((index, header.text(index).to_owned()));
+            }
             match field.filter(|field| has_address || !needs_address(field)) {
                 Some(field) => {
                     let label = format!("column {}", title(index));
@@ -286,6 +294,7 @@ impl Layout {
                         label,
                     });
                 }
+                None if disk.is_some_and(|disk| disk != Meaning::Vague) => {}
                 // If a machine's row was taken for the header, one of its cells is a password.
                 None if has_password || layout.format.is_some() => ignored.push(title(index)),
                 None => ignored.push(letters(index)),

@@ -9,6 +9,7 @@ mod address;
 mod ansible;
 mod cell;
 mod delimited;
+mod disk;
 mod document;
 mod draft;
 mod entry;
@@ -26,7 +27,7 @@ mod xlsx;
 pub use delimited::{write_csv, write_csv_with_numbers};
 pub use entry::{is_setting, omitted_settings, write_entry};
 pub use list::{FILE_BYTES_MAX, FileError, Inventory, ROWS_MAX};
-pub use machine::{Bmc, Machine, Place, Protocol, Row, StaticAddress};
+pub use machine::{Bmc, Machine, NamedDisk, Place, Protocol, Row, StaticAddress};
 
 use delimited::{Records, SEPARATORS};
 use table::{NO_HEADER, START_RECORDS_MAX, Source};

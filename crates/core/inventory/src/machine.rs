@@ -77,6 +77,15 @@ pub struct StaticAddress {
     pub is_untagged: bool,
 }
 
+/// The disk of the system, as a key of another tool names it, such as `install_disk`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NamedDisk {
+    /// The key, or the title of the column.
+    pub key: String,
+    /// The root device hints for that disk. `None` if the key or its value is not clear enough.
+    pub hints: Option<Map<String, Value>>,
+}
+
 /// A machine. A row has at least a name or the address of a BMC.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Machine {
@@ -95,6 +104,8 @@ pub struct Machine {
     pub ports: Vec<Map<String, Value>>,
     /// The address of its operating system.
     pub address: Option<StaticAddress>,
+    /// The disk of its operating system. Root device hints under their own names are in `fields`.
+    pub disk: Option<NamedDisk>,
     /// Further fields for `POST /v1/nodes`, such as `uuid`, `driver`, `properties`,
     /// `resource_class`, `boot_interface` and `traits`. `driver_info` lacks what the fields above
     /// have. It can contain other secrets.

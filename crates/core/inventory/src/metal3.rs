@@ -1,6 +1,7 @@
 //! Reads the `BareMetalHost` manifests of Metal3 with their Secrets, and `install-config.yaml` of
 //! OpenShift, whose hosts have the same keys.
 
+use crate::disk::DiskKeys;
 use crate::draft::{Draft, Field};
 use crate::entry::{self, Entries, Object, object};
 use crate::list::{FileError, Inventory, List, joined};
@@ -137,6 +138,9 @@ impl Reader {
                 self.entries.ignore(key);
             }
         }
+        let mut disk = DiskKeys::default();
+        spec.retain(|key, value| !disk.read(key, value));
+        draft.set_disk(disk.finish());
         self.entries.ignore_camel_case(&spec);
         self.entries.ignore_camel_case(&bmc);
         Ok(draft.finish()?)

@@ -1,6 +1,7 @@
 //! Turns the records of a CSV file or a sheet into machines.
 
 use crate::cell::{Record, is_convertible};
+use crate::disk::DiskKeys;
 use crate::draft::{Draft, Field};
 use crate::layout::{Layout, find_start, has_address};
 use crate::list::{FileError, Inventory, List, ROWS_MAX, joined};
@@ -148,5 +149,10 @@ fn machine(
             );
         }
     }
+    let mut disk = DiskKeys::default();
+    for (index, title) in &layout.disks {
+        disk.read(title, &record.text(*index).into());
+    }
+    draft.set_disk(disk.finish());
     Ok(draft.finish()?)
 }

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
 mod ansible;
+mod disks;
 mod documents;
 mod limits;
 mod metal3;

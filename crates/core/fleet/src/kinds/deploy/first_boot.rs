@@ -3,6 +3,7 @@
 //!
 //! Source of Ignition's format: its configuration specification 3.3.
 
+use super::finding::Finding;
 use super::network::{Address, Network};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -13,16 +14,37 @@ use baton_model::rollout::Deployment;
 use baton_model::url::{Url, data_url};
 use serde_json::{Map, Value, json};
 
-/// Chooses by the names that the distributions with Ignition give their files.
-pub(super) fn of_image(url: &str) -> FirstBoot {
+/// Parts of the names that Fedora CoreOS, RHCOS and CentOS Stream CoreOS give their files.
+const COREOS: [&str; 4] = ["coreos", "fcos", "rhcos", "scos-"];
+
+fn is_named(url: &str, names: &[&str]) -> bool {
     let in_path = Url::split(url).path.rsplit_once('/');
     let file = in_path.map_or(url, |(_, file)| file).to_lowercase();
-    let names = ["coreos", "fcos", "rhcos", "scos-", "flatcar"];
-    if names.iter().any(|name| file.contains(name)) {
+    names.iter().any(|name| file.contains(name))
+}
+
+/// Chooses by the names that the distributions with Ignition give their files.
+pub(super) fn of_image(url: &str) -> FirstBoot {
+    if is_named(url, &COREOS) || is_named(url, &["flatcar"]) {
         FirstBoot::Ignition
     } else {
         FirstBoot::CloudInit
     }
+}
+
+/// Warns of user data with a specification of Ignition before 3.0, which only Flatcar still reads.
+/// The name of a file is no proof of its content, so this is no refusal.
+pub(super) fn old_ignition(wanted: &Deployment) -> Option<Finding> {
+    if !wanted.has_ignition || !is_named(&wanted.image, &COREOS) {
+        return None;
+    }
+    let config: Value = serde_json::from_str(wanted.user_data.as_deref()?).ok()?;
+    let major = config["ignition"]["version"].as_str()?.split('.').next()?;
+    (major.parse::<u32>().ok()? < 3).then(|| {
+        Finding::doubt(
+            "the user data is for Ignition 2.x, with which Fedora CoreOS and RHCOS stop in their emergency shell; convert it to the specification 3.0 or later",
+        )
+    })
 }
 
 /// Returns the keys in texts that are written like `authorized_keys`. An error never quotes the
@@ -309,6 +331,28 @@ mod tests {
         let coreos = "https://h/fedora-coreos-43-openstack.x86_64.qcow2.xz?sig=a/b";
         assert_eq!(of_image(coreos), FirstBoot::Ignition);
         assert_eq!(of_image("https://coreos/debian.raw"), FirstBoot::CloudInit);
+    }
+
+    #[test]
+    fn only_coreos_gets_a_warning_about_ignition_2() {
+        for (file, version, expected) in [
+            ("fedora-coreos-43.raw", "2.3.0", true),
+            ("rhcos-4.18.qcow2", "2.2.0", true),
+            ("fedora-coreos-43.raw", "3.0.0", false),
+            ("flatcar_production.img", "2.3.0", false),
+        ] {
+            let wanted = Deployment {
+                image: format!("https://example.com/{file}").into(),
+                has_ignition: true,
+                user_data: Some(json!({"ignition": {"version": version}}).to_string().into()),
+                ..Deployment::default()
+            };
+            assert_eq!(
+                old_ignition(&wanted).is_some(),
+                expected,
+                "{file} {version}"
+            );
+        }
     }
 
     proptest! {

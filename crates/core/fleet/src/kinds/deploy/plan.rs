@@ -75,6 +75,8 @@ impl Plan {
         findings
             .extend(fit::doubts(&wanted.facts, node, &inventory, &disk.entry).map(Finding::doubt));
 
+        findings.extend(first_boot::old_ignition(wanted));
+
         let mut arguments = Map::new();
         let network = needed(Network::of(state, node, &inventory, wanted), &mut findings);
         if let Some(network) = &network {

@@ -128,6 +128,7 @@ fn reduce_to_observe(machine: &mut Machine, defaults: &Defaults) {
         info.retain(|key, value| key != "redfish_auth_type" || value != "auto");
     }
     machine.fields = Secret::new(fields);
+    machine.disk = None;
     if defaults.username.is_some() {
         (machine.username, machine.password) = (None, None);
     }
