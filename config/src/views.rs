@@ -337,7 +337,9 @@ impl Config {
         of_deploy.into_iter().flatten().chain(others).collect()
     }
 
-    fn cleaning_runbooks(&self) -> Option<CleaningRunbooks> {
+    /// The runbooks of automated cleaning; `None` if the site uses none.
+    #[must_use]
+    pub fn cleaning_runbooks(&self) -> Option<CleaningRunbooks> {
         let conductor = &self.conductor;
         let source = conductor.automated_cleaning_step_source;
         let boxed = |text: &String| text.as_str().into();

@@ -11,6 +11,7 @@ use baton_model::machine::{Call, Flow};
 use baton_model::node::edit::Refused;
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
+use baton_model::object::Object;
 use baton_model::port::dry_run::{Plan, Reading};
 use baton_model::port::node::NodeRequest;
 use baton_model::port::work::WorkRules;
@@ -53,6 +54,17 @@ impl WorkRules for EngineRules {
 
     fn needs_agent_again(&self, node: &NodeRecord, flow: Flow) -> bool {
         steps::needs_agent_again(node, flow)
+    }
+
+    fn boots_agent(
+        &self,
+        node: &NodeRecord,
+        verb: Verb,
+        arguments: &Map<String, Value>,
+        provided: Provided,
+        runbook: Option<&Object>,
+    ) -> bool {
+        steps::boots_agent(node, verb, arguments, provided, runbook)
     }
 
     fn dry_run(

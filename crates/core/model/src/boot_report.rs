@@ -5,11 +5,13 @@
 
 use crate::authority::authors::project_controls_inspection;
 use crate::env::Clock;
+use crate::hardware::PowerDriver;
 use crate::ids::{NodeId, RequestId, Revision};
 use crate::inspection::report::is_inspecting;
 use crate::level::Feature;
 use crate::machine::SystemUuid;
-use crate::node::ramdisk::{BootMethod, Ramdisk};
+use crate::node::edit::Refused;
+use crate::node::ramdisk::{BootMethod, Ramdisk, boots_iso};
 use crate::node::record::NodeRecord;
 use crate::port::BoxFuture;
 use crate::port::node::{NodeGateway, NodeRequest};
@@ -129,6 +131,33 @@ pub fn expected_uuid(state: &ClusterState, node: &NodeRecord) -> Option<SystemUu
 #[must_use]
 pub fn has_port(state: &ClusterState, node: &NodeRecord) -> bool {
     !crate::nic::ports(state, node.id).is_empty()
+}
+
+/// Checks a node before any work but an inspection boots the ramdisk. A machine that boots from the
+/// network gets the ramdisk by its MAC address.
+///
+/// # Errors
+/// The work would stop the machine's system, and then wait for an agent that never comes.
+pub fn check_port(state: &ClusterState, node: &NodeRecord) -> Result<(), Refused> {
+    let needs_port = BootMethod::of(node) == Some(BootMethod::Network)
+        && PowerDriver::of(node).has_bmc()
+        && Ramdisk::of(node).is_none_or(|ramdisk| ramdisk.url.is_none());
+    if !needs_port || has_port(state, node) {
+        return Ok(());
+    }
+    let text = format!(
+        "Node {} has no port, so its machine cannot boot the ramdisk from the network. Create a \
+         port, or add the MAC address to its row and run `baton enroll` again.",
+        node.id
+    );
+    Err(Refused::new(400, text))
+}
+
+/// Whether the agent must be told the UUID of its node outside an inspection too: it boots from a
+/// medium of its own, and a lookup by its MAC addresses would find no port.
+#[must_use]
+pub fn is_found_by_medium(state: &ClusterState, node: &NodeRecord) -> bool {
+    boots_iso(node) && Ramdisk::of(node).is_some() && !has_port(state, node)
 }
 
 /// Lists the first MAC addresses of a request. Anything that is no MAC address is left out.

@@ -5,7 +5,7 @@ use baton_config::sections::{ApiSection, AuthStrategy, KeystoneSection, LesseeSo
 use baton_model::hardware::{Enabled, Provided};
 use baton_model::inspection::options::InspectionOptions;
 use baton_model::machine::Flow;
-use baton_model::settings::Limits;
+use baton_model::settings::{CleaningRunbooks, Limits};
 use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
@@ -67,6 +67,8 @@ pub struct ApiOptions {
     pub agent_networks: Vec<String>,
     /// The defaults that the configuration provides for nodes that do not set their own.
     pub provided: Provided,
+    /// The runbooks of automated cleaning, if the site uses any.
+    pub cleaning_runbooks: Option<CleaningRunbooks>,
     /// `max_concurrent_deploy` and `max_concurrent_clean`, up to which a deployment widens.
     pub limits: Limits,
     /// `[auto_discovery]driver`, if auto-discovery is enabled: the hardware type of the node that
@@ -109,6 +111,7 @@ impl Default for ApiOptions {
             restrict_lookup: true,
             agent_networks: Vec::new(),
             provided: Provided::default(),
+            cleaning_runbooks: None,
             limits: Limits::default(),
             discovery_driver: None,
             inspection: InspectionOptions::default(),
@@ -182,6 +185,7 @@ impl From<&Config> for ApiOptions {
             restrict_lookup: *restrict_lookup,
             agent_networks: config.deploy.agent_networks.clone(),
             provided: config.provided(),
+            cleaning_runbooks: config.cleaning_runbooks(),
             limits: config.limits(),
             inspection: config.inspector.options(),
             discovery_driver: config

@@ -395,8 +395,8 @@ pub enum FleetCommand {
         /// Maximum number of nodes that are moved at the same time.
         #[arg(long, value_name = "N", default_value_t = 10)]
         at_once: usize,
-        /// Skip the confirmation prompt. The prompt appears if baton would not manage the switch
-        /// ports of some machines.
+        /// Skip the confirmation prompt. The prompt appears if some nodes would get another network
+        /// interface. Without a terminal, such nodes are moved only with this option.
         #[arg(long, short)]
         yes: bool,
     },

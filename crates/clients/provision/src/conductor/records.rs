@@ -14,7 +14,8 @@ use crate::serve::{Attempt, Attempts, NetworkData};
 use crate::signing::sign;
 use baton_config::sections::{CollectLogs, DeploySection};
 use baton_model::boot_report::{
-    BootReport, BootReporter, booting_without_ports, expected_uuid, is_found_by_bmc, list_macs,
+    BootReport, BootReporter, booting_without_ports, expected_uuid, is_found_by_bmc,
+    is_found_by_medium, list_macs,
 };
 use baton_model::hardware::{NetworkInterface, StorageInterface};
 use baton_model::ids::NodeId;
@@ -145,6 +146,7 @@ impl Records {
         }
         let token = ramdisk.as_ref().and_then(|it| it.token_for_medium(node));
         let api_url = self.options.api_url(node);
+        let needs_uuid = is_inspection || is_found_by_medium(&self.state.read(), node);
         Ok(Attempt {
             node: node.id,
             name: node.name.clone(),
@@ -156,7 +158,7 @@ impl Records {
                 api_url: Some(api_url.into()),
                 // Put the node's UUID into the URL, because the node possibly has no ports yet, and
                 // then cannot be found by MAC address.
-                inspection_url: is_inspection.then(|| {
+                inspection_url: needs_uuid.then(|| {
                     format!("{api_url}/v1/continue_inspection?node_uuid={}", node.id).into()
                 }),
                 token: token.map(|token| Secret::new(token.into())),

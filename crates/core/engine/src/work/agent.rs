@@ -55,7 +55,9 @@ pub(super) fn keeps_running(view: NodeView<'_>) -> bool {
     // The agent is assumed to run if this work has sent no BMC command, or if its last command
     // started the machine. Any other command may have been part of stopping the agent.
     let runs = view.announced().is_none() || view.has_started_machine();
-    view.context.settings.fast_track.is_some() && Ramdisk::of(view.node).is_some() && runs
+    let is_wanted =
+        view.context.settings.fast_track.is_some() && !ramdisk::inspection_ends_off(view.node);
+    is_wanted && Ramdisk::of(view.node).is_some() && runs
 }
 
 /// Returns the changes that revoke the token of the ramdisk, if there is one. The next step that

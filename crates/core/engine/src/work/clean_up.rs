@@ -9,7 +9,7 @@
 
 use super::early_end::POWER_UNKNOWN;
 use super::{
-    Action, CommandFailure, LockEntry, Next, NodeView, Remedy, Rules, WorkKind, agent, by,
+    Action, CommandFailure, LockEntry, Next, NodeView, Remedy, Rules, WorkKind, agent, by, inspect,
 };
 use baton_model::authority::authors::{has_former_medium, record_medium_author};
 use baton_model::command::NodeChange;
@@ -57,8 +57,8 @@ fn ejects_former_medium(node: &NodeRecord) -> bool {
 
 fn machine_actions(view: NodeView<'_>) -> Vec<Action> {
     let node = view.node;
-    let leaves_on = node.provision_state == ProvisionState::InspectFailed
-        && view.context.settings.inspection.leaves_on;
+    let leaves_on =
+        node.provision_state == ProvisionState::InspectFailed && inspect::leaves_on(view);
     let mut actions = match node.unfinished.power {
         Some(PowerCleanup::StartInstance) => agent::return_to_instance(view),
         Some(PowerCleanup::Stop) if !leaves_on => agent::shut_down(view, None),

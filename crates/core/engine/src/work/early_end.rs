@@ -154,12 +154,14 @@ fn left_to_do(node: &NodeRecord, cause: Cause, environment: Environment) -> Unfi
     }
 }
 
-/// Whether the configuration asks for a power-off after this failure, and that is safe.
+/// Whether the configuration or the request asks for a power-off after this failure, and that is
+/// safe.
 fn powers_off(node: &NodeRecord, cause: Cause, environment: Environment) -> bool {
     let is_wanted = match Flow::of(node.provision_state) {
         Some(Flow::Clean) => environment.off_after_failed_cleaning,
         Some(Flow::Service) => environment.off_after_failed_service,
-        Some(Flow::Deploy) | None => false,
+        Some(Flow::Deploy) => false,
+        None => ramdisk::inspection_ends_off(node),
     };
     is_wanted
         && PowerDriver::of(node).has_bmc()

@@ -21,6 +21,7 @@ use baton_model::machine::{
 };
 use baton_model::node::boot::unsupported;
 use baton_model::node::edit::{NodeEdit, Refused};
+use baton_model::node::imported::LACKS_DRIVE;
 use baton_model::node::power::{PowerCause, PowerState};
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
@@ -351,6 +352,22 @@ impl FlowWork {
     }
 }
 
+/// Refuses a rebuild that relies on a config drive which the import could not copy. Its system
+/// would have no keys and no network.
+fn check_stored_drive(node: &NodeRecord) -> Result<(), Refused> {
+    let info = node.instance_info.summary_map();
+    let has = |key| info.get(key).is_some_and(is_truthy);
+    if !has(LACKS_DRIVE) || has("configdrive") {
+        return Ok(());
+    }
+    let text = format!(
+        "Node {} had a config drive, which the import from Ironic could not copy. Send a config \
+         drive with the rebuild. To rebuild without one, remove {LACKS_DRIVE} from instance_info.",
+        node.id
+    );
+    Err(Refused::new(400, text))
+}
+
 impl WorkKind for FlowWork {
     fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused> {
         let Some((verb, arguments)) = &self.requested else {
@@ -370,6 +387,9 @@ impl WorkKind for FlowWork {
                     let text =
                         "The deploy interface 'ramdisk' does not support a config drive yet.";
                     return Err(Refused::new(400, text));
+                }
+                if *verb == Verb::Rebuild && !is_live && !drive.as_ref().is_some_and(is_truthy) {
+                    check_stored_drive(node)?;
                 }
                 if steps::uses_agent(node) {
                     let slots = [Slot::Power, Slot::Boot, Slot::Deploy, Slot::Network];

@@ -7,6 +7,7 @@ use baton_model::hardware::{InspectInterface, PowerDriver, Slot, fake};
 use baton_model::inspection::hooks::agent_error;
 use baton_model::inspection::options::{AddPorts, InspectionOptions, KeepPorts};
 use baton_model::inspection::report::Report;
+use baton_model::json::Json;
 use baton_model::machine::{
     AgentCall, BootState, Call, CallResponse, Inventory, Network, ProvisionCall, WebCall,
 };
@@ -15,12 +16,39 @@ use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::inspected::{Inspected, InspectionInput};
 use baton_model::node::power::PowerCause;
 use baton_model::node::provision::Verb;
+use baton_model::node::ramdisk::{ENDS_OFF, inspection_ends_off};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::forget_ramdisk;
 use baton_model::object::Kind as ObjectKind;
 
 #[derive(Debug)]
-pub(super) struct Inspect;
+pub(super) struct Inspect {
+    /// Whether the request has [`ENDS_OFF`]; `None` if the work is resumed from the node record.
+    ends_off: Option<bool>,
+}
+
+impl Inspect {
+    pub(super) fn new(arguments: Option<&Json>) -> Self {
+        let ends_off = arguments.map(|given| given.to_map().contains_key(ENDS_OFF));
+        Self { ends_off }
+    }
+
+    /// Returns the change that makes the record agree with the request.
+    fn store_ends_off(&self, node: &NodeRecord) -> Option<NodeChange> {
+        let mut info = node.driver_internal_info.to_map();
+        if self.ends_off? {
+            info.insert(ENDS_OFF.to_owned(), true.into());
+        } else {
+            info.remove(ENDS_OFF)?;
+        }
+        Some(NodeChange::InternalInfo(Json::from_map(&info)))
+    }
+}
+
+/// Whether the machine stays on after the inspection, because `power_off` is false.
+pub(super) fn leaves_on(view: NodeView<'_>) -> bool {
+    view.context.settings.inspection.leaves_on && !inspection_ends_off(view.node)
+}
 
 impl WorkKind for Inspect {
     fn check(&self, node: &NodeRecord, rules: Rules) -> Result<(), Refused> {
@@ -39,12 +67,11 @@ impl WorkKind for Inspect {
     }
 
     fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
-        let uses_agent = view.node.interfaces.inspect == InspectInterface::Agent;
-        agent::lock_entry(if uses_agent {
-            agent::revoke_if_stale(view)
-        } else {
-            Vec::new()
-        })
+        let mut changes = Vec::from_iter(self.store_ends_off(view.node));
+        if view.node.interfaces.inspect == InspectInterface::Agent {
+            changes.extend(agent::revoke_if_stale(view));
+        }
+        agent::lock_entry(changes)
     }
 
     fn begin(&self, view: NodeView<'_>) -> Next {
@@ -99,7 +126,7 @@ impl WorkKind for Inspect {
 fn actions_after_inventory(view: NodeView<'_>) -> Vec<Action> {
     if agent::keeps_running(view) {
         Vec::new()
-    } else if view.context.settings.inspection.leaves_on {
+    } else if leaves_on(view) {
         let network = agent::connect(view, Network::Nothing);
         agent::eject(view.node).into_iter().chain(network).collect()
     } else {
@@ -171,7 +198,7 @@ fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
         node.interfaces.inspect == InspectInterface::Agent && !agent::keeps_running(view);
     if let Some(forgotten) = forget_ramdisk(node).filter(|_| has_ended) {
         changes.push(forgotten);
-        if !options.leaves_on {
+        if !leaves_on(view) {
             changes.push(view.power(Some(agent::stopped(node)), PowerCause::Step));
         }
     }

@@ -192,7 +192,9 @@ fn in_state(state: ProvisionState, requested: Option<(Verb, &Json)>) -> Option<A
     Some(match state {
         ProvisionState::Verifying => Arc::new(verify::Verify),
         ProvisionState::Adopting => Arc::new(adopt::Adopt),
-        ProvisionState::Inspecting | ProvisionState::InspectWait => Arc::new(inspect::Inspect),
+        ProvisionState::Inspecting | ProvisionState::InspectWait => Arc::new(
+            inspect::Inspect::new(requested.map(|(_, arguments)| arguments)),
+        ),
         ProvisionState::Deleting => Arc::new(tear_down::TearDown {
             arguments: requested.map(|(_, arguments)| arguments.clone()),
         }),

@@ -32,8 +32,8 @@ use crate::places::Widening;
 use crate::retry::Retries;
 use crate::runner::Runner;
 use baton_admin_types::{DeployRequest, FirstBoot};
-use baton_model::boot_report::has_port;
-use baton_model::disks::Effect;
+use baton_model::boot_report::{check_port, has_port};
+use baton_model::disks::{CleaningSteps, Effect};
 use baton_model::hardware::DeployInterface::{Autodetect, Direct, Fake};
 use baton_model::hardware::{InspectInterface, PowerDriver, Provided, Slot, Validation, validate};
 use baton_model::ids::NodeId;
@@ -253,6 +253,14 @@ impl Kind for Deploy {
             return Err(refusal.to_string().into());
         }
         if self.is_dry_run {
+            // The API refuses that request. Only the API knows whether a runbook needs the agent.
+            if verb == Some(Verb::Delete)
+                && self.provided.cleans(node)
+                && self.provided.cleaning != CleaningSteps::RUNBOOK
+                && node.interfaces.deploy != Fake
+            {
+                check_port(view.state, node)?;
+            }
             let outcome = match self.provided.cleans(node) {
                 _ if self.wanted.keeps_data => "would be reinstalled on the disk of its system",
                 true => "would be erased and deployed",

@@ -2,6 +2,7 @@
 //! continues an interrupted one, and finds nothing to do after a complete one.
 
 mod address;
+mod disk;
 mod fields;
 mod identity;
 mod login;
@@ -11,6 +12,7 @@ mod ports;
 mod relocation;
 mod row;
 mod trial;
+mod unfinished;
 
 pub use login::{Detector, Trust};
 pub use matching::{Entry, entries};
@@ -29,10 +31,11 @@ use baton_model::machine::{Call, CallResponse, Inventory, PowerReading};
 use baton_model::node::identity::names_lead_to_two_bmcs;
 use baton_model::node::provision::ProvisionState::{Enroll, InspectFailed};
 use baton_model::node::provision::Verb;
+use baton_model::node::ramdisk::ENDS_OFF;
 use baton_model::node::record::NodeRecord;
 use login::{AUTH_TYPE, Found};
 use matching::is_verified;
-use plan::{IS_RUNNING, Inspection, Node, Plan, can_be_inspected, is_enrolling, refusal};
+use plan::{Inspection, Node, Plan, can_be_inspected, is_enrolling, is_switching_off, refusal};
 use ports::NewHardware;
 use row::Wanted;
 use serde_json::json;
@@ -46,6 +49,11 @@ const BOOTS_MAX: usize = 50;
 
 const EXPIRED: &str =
     "the BMC demands a new password; `baton enroll FILE --new-passwords NEW.csv` gives it one";
+
+/// The reason not to inspect a machine that is on.
+const IS_RUNNING: &str = "the machine is running, and is not restarted; `baton deploy` will find them, but an adopted machine needs one in its row";
+
+const STILL_RUNS: &str = "its inspection has failed, and the machine is on; switch it off with `baton power off`, or add a MAC address to the row";
 
 /// A BMC can serve its service root and nothing else, for example without a license.
 const TRY_IPMI: &str = "to use IPMI instead, give the row the protocol `ipmi`";
@@ -86,6 +94,8 @@ impl Planner {
         let is_check_due = ports::is_check_due(&*runner.record(node)?);
         self.identify(&runner, node, has_new_hardware || is_check_due)
             .await?;
+        let end = unfinished::end(&*runner.current(node).await?, &wanted);
+        send_all(&runner, node, Vec::from_iter(end)).await?;
         if self.logins_only {
             return Ok(());
         }
@@ -177,13 +187,10 @@ impl Planner {
         node: NodeId,
         wanted: &Wanted,
     ) -> Result<(), Failure> {
-        let found = match read_inventory(runner, node).await {
-            Ok(found) => found,
-            Err(Failure { text, .. }) => {
-                runner.report(&format!("the next run checks its hardware: {text}"));
-                return Ok(());
-            }
-        };
+        let found = read_inventory(runner, node).await.map_err(|failure| {
+            let cause = failure.text;
+            format!("its hardware is not checked yet, so run the command again: {cause}")
+        })?;
         let record = runner.record(node)?;
         let new = NewHardware::of(&self.state.copy(), &record, &found);
         if let Some(new) = new {
@@ -256,9 +263,14 @@ impl Kind for Resume {
     const RETRIES: Retries = Retries::RESTART;
 
     fn next(&self, (): &(), view: &View<'_>) -> Next<()> {
-        view.activity()
-            .map_or(Ok(Step::Done), |activity| view.wait_for(activity))
+        activity(view).map_or(Ok(Step::Done), |activity| view.wait_for(activity))
     }
+}
+
+/// Like [`View::activity`], with the power-off that follows a failed inspection.
+fn activity(view: &View<'_>) -> Option<&'static str> {
+    let power_off = is_switching_off(view.node).then_some("switching off");
+    view.activity().or(power_off)
 }
 
 /// Makes the node equal to its row, and has it log in to its BMC.
@@ -336,7 +348,7 @@ impl Kind for Inspect<'_> {
         let (node, has_failed) = (view.node, view.node.provision_state == InspectFailed);
         let no_macs =
             |reason| Step::Report(format!("its MAC addresses are unknown: {reason}"), Manage);
-        if let (Result, Some(activity)) = (stage, view.activity()) {
+        if let (Result, Some(activity)) = (stage, activity(view)) {
             return view.wait_for(activity);
         }
         Ok(match (stage, self.planner.inspection(view.state, node)) {
@@ -345,16 +357,22 @@ impl Kind for Inspect<'_> {
             (Start, Inspection::InBand) if view.response.is_none() => {
                 Step::Ask(Request::Ask(Call::ReadPower))
             }
-            (Start, Inspection::InBand) if !view.response.is_some_and(is_off) => {
-                no_macs(IS_RUNNING)
+            (Start, Inspection::InBand) if view.response.is_some_and(is_off) => Step::Send(
+                Request::verb_with(Verb::Inspect, ENDS_OFF, true.into()),
+                Result,
+            ),
+            (Start, Inspection::InBand | Inspection::Running) if has_failed => {
+                return Err(STILL_RUNS.into());
             }
-            (Start, Inspection::InBand | Inspection::OutOfBand) => {
-                Step::Send(Request::verb(Verb::Inspect), Result)
-            }
+            (Start, Inspection::InBand | Inspection::Running) => no_macs(IS_RUNNING),
+            (Start, Inspection::OutOfBand) => Step::Send(Request::verb(Verb::Inspect), Result),
             (Result, _) if has_failed => {
                 let error = self.planner.error_of(Verb::Inspect, node);
                 if !has_port(view.state, node) {
                     return Err(format!("{error}; or add a MAC address to the row").into());
+                }
+                if self.is_forced {
+                    return Err(format!("{error}; run the command again").into());
                 }
                 Step::Report(format!("its hardware stays unknown: {error}"), Manage)
             }

@@ -24,6 +24,20 @@ const BOOT: &str = "agent_boot";
 /// in Ironic, in `instance_info`.
 pub const HASHED_PASSWORD: &str = "hashed_rescue_password";
 
+/// The argument with which an enrollment has the machine switched off after its inspection, whatever
+/// the result and the configuration. It stays in `driver_internal_info` until the next inspection.
+pub const ENDS_OFF: &str = "inspection_ends_off";
+
+/// Whether the node is in an inspection with [`ENDS_OFF`], or that inspection has failed.
+#[must_use]
+pub fn inspection_ends_off(node: &NodeRecord) -> bool {
+    use ProvisionState::{InspectFailed, InspectWait, Inspecting};
+    matches!(
+        node.provision_state,
+        Inspecting | InspectWait | InspectFailed
+    ) && node.driver_internal_info.to_map().contains_key(ENDS_OFF)
+}
+
 /// Limit of ramdisk boots for the same purpose: the first, and one retry if no agent calls.
 pub const BOOTS_MAX: u32 = 2;
 

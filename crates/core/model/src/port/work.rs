@@ -10,6 +10,7 @@ use crate::machine::{Call, Flow};
 use crate::node::edit::Refused;
 use crate::node::provision::Verb;
 use crate::node::record::NodeRecord;
+use crate::object::Object;
 use crate::state::ClusterState;
 use serde_json::{Map, Value};
 use std::ops::ControlFlow;
@@ -45,6 +46,17 @@ pub trait WorkRules: Sync {
     /// Whether any remaining step of `flow` (a cleaning, deployment or servicing) needs the deploy
     /// agent.
     fn needs_agent_again(&self, node: &NodeRecord, flow: Flow) -> bool;
+
+    /// Whether a provision request, or the automated cleaning that follows it, boots the deploy
+    /// agent for other work than an inspection. `runbook` is the node's for that cleaning.
+    fn boots_agent(
+        &self,
+        node: &NodeRecord,
+        verb: Verb,
+        arguments: &Map<String, Value>,
+        provided: Provided,
+        runbook: Option<&Object>,
+    ) -> bool;
 
     /// Plans the steps of a provision request without running them. `Continue` names a read-only
     /// call that the plan needs: add its result to `readings`, and call this method again.

@@ -320,6 +320,13 @@ impl Caller {
             }
             Request::EndMaintenance => drop(maintenance::change(cluster, call, false, None).await?),
             Request::Protect(kind) => {
+                if kind == ProtectionKind::Erasure {
+                    // Otherwise the machine would owe an erasure that cannot begin.
+                    let steps = json!([{"interface": "deploy", "step": "erase_devices"}]);
+                    let arguments = Map::from_iter([("clean_steps".to_owned(), steps)]);
+                    let node = cluster.node(call).await?;
+                    cluster.check_port(&node, Verb::Clean, &arguments.into())?;
+                }
                 maintenance::protect(cluster, call, NodeEdit::Protect((kind, None))).await?;
             }
             Request::RebootFence(is_set) => {

@@ -22,11 +22,12 @@ use crate::request_checks::check_command;
 use axum::extract::State;
 use barrier::Barriers;
 use baton_model::apply;
-use baton_model::boot_report::BootReporter;
+use baton_model::boot_report::{BootReporter, check_port};
 use baton_model::command::{Command, EditNode, Refusal, Reply};
 use baton_model::env::Env;
 use baton_model::hardware::check_enabled;
 use baton_model::ids::NodeId;
+use baton_model::json::Json;
 use baton_model::machine::{self, BmcCommand, CallResponse, PowerAction};
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::intent::Rewiring;
@@ -361,7 +362,34 @@ impl Cluster {
         check_enabled(node, &options.enabled)?;
         let allows_unmanaged = options.inspection.allows_unmanaged;
         self.rules
-            .check_request(node, request, options.provided, allows_unmanaged)
+            .check_request(node, request, options.provided, allows_unmanaged)?;
+        match request {
+            NodeRequest::Provision { verb, arguments } => self.check_port(node, *verb, arguments),
+            _ => Ok(()),
+        }
+    }
+
+    /// Refuses a provision request whose ramdisk could not reach the machine for lack of a port.
+    pub(crate) fn check_port(
+        &self,
+        node: &NodeRecord,
+        verb: Verb,
+        arguments: &Json,
+    ) -> Result<(), Refused> {
+        let (options, state) = (self.options(), self.state.copy());
+        let Err(refused) = check_port(&state, node) else {
+            return Ok(());
+        };
+        let runbooks = options.cleaning_runbooks.as_ref();
+        let runbook = runbooks.and_then(|all| all.find(state.objects(), node));
+        let (arguments, runbook) = (arguments.to_map(), runbook.as_deref());
+        let rules = self.rules;
+        if options.serves_files
+            && rules.boots_agent(node, verb, &arguments, options.provided, runbook)
+        {
+            return Err(refused);
+        }
+        Ok(())
     }
 
     /// Sends a request to the conductor that manages the node.

@@ -17,7 +17,7 @@ use crate::http::origin::Origin;
 use crate::http::query::parse_json;
 use crate::http::reply::Reply;
 use axum::http::StatusCode;
-use baton_model::boot_report::list_macs;
+use baton_model::boot_report::{is_found_by_medium, list_macs};
 use baton_model::command::Command;
 use baton_model::ids::NodeId;
 use baton_model::inspection::report;
@@ -335,6 +335,7 @@ pub(crate) async fn continue_inspection(
             keep_report(&cluster, &node, &call).await?;
             node.id
         }
+        (Ok(node), None) if is_found_by_medium(&cluster.state(), &node) => node.id,
         // An agent with collectors sends their data at each boot, and then goes on with its lookup.
         (Ok(_), _) => return Err(resource_not_found()),
         (Err(refusal), Some(found)) if refusal.nodes.is_empty() => {

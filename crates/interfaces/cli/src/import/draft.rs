@@ -9,13 +9,14 @@ use baton_model::hardware::{
 };
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
+use baton_model::node::imported::LACKS_DRIVE;
 use baton_model::node::live::{self, Source};
 use baton_model::node::record::NodeRecord;
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
 
 /// The network interfaces that reconfigure the switch ports of a machine.
-pub(super) const SWITCHED: [&str; 2] = ["neutron", "ironic-networking"];
+const SWITCHED: [&str; 2] = ["neutron", "ironic-networking"];
 
 /// Prefixes of the vendor-specific keys in `driver_info`. The BMCs of all these vendors also
 /// support Redfish.
@@ -35,6 +36,9 @@ impl Draft {
         let mut draft = Value::from(fields_to_copy(node));
         let masked = remove_masked(&mut draft, "instance_info");
         let mut notes: Vec<String> = masked.iter().map(|path| masked_note(path)).collect();
+        if node["provision_state"] == "active" && is_masked(&node["instance_info"]["configdrive"]) {
+            draft["instance_info"][LACKS_DRIVE] = true.into();
+        }
         let shown = &node["driver_info"];
         let is_redacted = text(shown, "content").starts_with("** Redacted");
         let mut info = secrets
@@ -125,6 +129,18 @@ pub(super) fn check_state(node: &Value) -> Result<(), String> {
         ));
     }
     Ok(())
+}
+
+/// Checks that the `converted` node has the network interface of Ironic's `node`. With another one,
+/// the next tenant's machine can end up in the wrong network.
+pub(super) fn check_network(converted: &Value, node: &Value) -> Result<(), String> {
+    let name = text(node, "network_interface");
+    if name.is_empty() || converted["network_interface"] == name {
+        return Ok(());
+    }
+    Err(format!(
+        "its network interface `{name}` is not enabled in baton; enable it, or accept baton's default with --yes"
+    ))
 }
 
 /// Checks that baton could backfill the node's allocation, if it has one.
@@ -348,7 +364,8 @@ mod tests {
         secrets["ipmi_password"] = "p".into();
         let mut draft = Draft::of(&node, Some(&secrets)).expect("fine");
         draft.compose(&node, &json!({"default_raid_interface": "no-raid"}));
-        assert_eq!(draft.node["instance_info"], json!({"image_source": "a"}));
+        let expected = json!({"image_source": "a", LACKS_DRIVE: true});
+        assert_eq!(draft.node["instance_info"], expected);
         assert_eq!(draft.node.get("target_raid_config"), None);
         let notes = draft.notes.join("; ");
         for path in [

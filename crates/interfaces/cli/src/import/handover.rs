@@ -5,9 +5,11 @@
 //! finds it.
 
 use super::Move;
+use super::draft::check_network;
 use super::internal::has_endless_lease;
 use super::records::{Outcome, name, text};
 use crate::ClientError;
+use baton_model::node::imported::LACKS_DRIVE;
 use hyper::Method;
 use serde_json::{Value, json};
 
@@ -120,7 +122,8 @@ impl Move<'_> {
         let name = name(node);
         match compared.await {
             Ok(fields) => {
-                for field in fields {
+                // An earlier version has not set that key, or an operator has removed it.
+                for field in fields.iter().filter(|field| !field.ends_with(LACKS_DRIVE)) {
                     (self.warn)(&format!(
                         "{name}: {field} differs in baton, and was left as it is"
                     ));
@@ -132,12 +135,20 @@ impl Move<'_> {
     }
 
     /// Moves one node that Ironic manages. On failure, returns the node to Ironic.
-    pub(super) async fn move_node(&self, node: &Value) -> Result<Outcome, ClientError> {
+    pub(super) async fn move_node(
+        &self,
+        node: &Value,
+        may_change_network: bool,
+    ) -> Result<Outcome, ClientError> {
+        let check_network = |converted: &Value, node: &Value| match may_change_network {
+            true => Ok(()),
+            false => check_network(converted, node).map_err(ClientError::new),
+        };
         let uuid = text(node, "uuid");
         let was = maintenance(node);
         // Refuse before Ironic is changed: maintenance would, for example, halt a cleaning.
         self.check_absent(uuid).await?;
-        self.draft(node).await?;
+        check_network(&self.draft(node).await?.node, node)?;
         // Ironic would end the maintenance of a node with this fault as soon as the BMC responds.
         if node["fault"] == "power failure" {
             self.ironic.maintain(uuid, None).await?;
@@ -148,6 +159,7 @@ impl Move<'_> {
             // Read everything again, because the node might have been deployed in the meantime.
             let node = self.ironic.wait_until_idle(uuid).await?;
             let mut plan = self.plan(&node, was).await?;
+            check_network(&plan.node.fields, &node)?;
             let internal = self
                 .read_internal(&node, &plan.node.fields["driver_info"], &mut plan.notes)
                 .await?;

@@ -161,27 +161,20 @@ impl Move<'_> {
         let version = self.ironic.api_version().await?;
         // Ironic powers a parent on with its child, and baton would switch it off again.
         let nodes = self.nodes(wanted, version, true).await?;
-        let missing = self.missing_networks().await?;
-        let lost = nodes.iter().filter(|node| {
-            let uses = |name: &&str| node["network_interface"] == *name;
-            missing.iter().any(uses) && Stage::of(node) != Some(Stage::Moved)
-        });
-        let lost = lost.count();
-        let question = format!(
-            "{lost} of {} machines have switch ports that baton would not manage: move them?",
-            nodes.len()
-        );
-        let is_asked = lost > 0 && !is_trial && !self.skips_confirmation;
-        if is_asked && !self.baton.confirm(&question) {
-            return Err(ClientError::new("nothing was changed"));
-        }
+        let accepted = match is_trial {
+            true => BTreeSet::new(),
+            false => self.accept_other_networks(&nodes).await?,
+        };
         let is_complete = self.copy_shared_records(version, is_trial).await;
         // The nodes that have passed, which a child node can have as its parent.
         let passed = RefCell::new(BTreeSet::new());
         let each = async |node: &Value| {
             let has_parent = passed.borrow().contains(text(node, "parent_node"));
-            let outcome = self.import_node(node, has_parent, is_trial).await;
-            let outcome = outcome.map_err(|error| format!("cannot be moved: {error}"))?;
+            let may_change_network = accepted.contains(text(node, "uuid"));
+            let outcome = self.import_node(node, has_parent, may_change_network, is_trial);
+            let outcome = outcome
+                .await
+                .map_err(|error| format!("cannot be moved: {error}"))?;
             passed.borrow_mut().insert(text(node, "uuid").to_owned());
             outcome.report(text(node, "provision_state"), is_trial)
         };
@@ -206,6 +199,7 @@ impl Move<'_> {
         &self,
         node: &Value,
         has_parent: bool,
+        may_change_network: bool,
         is_trial: bool,
     ) -> Result<Outcome, ClientError> {
         if let Some(parent) = node["parent_node"].as_str()
@@ -230,10 +224,11 @@ impl Move<'_> {
             }
             Some(_) => {
                 self.give_back(node).await?;
-                self.move_node(&self.ironic.get(&path).await?).await
+                let node = self.ironic.get(&path).await?;
+                self.move_node(&node, may_change_network).await
             }
             None if is_trial => self.preview(node, handover::maintenance(node)).await,
-            None => self.move_node(node).await,
+            None => self.move_node(node, may_change_network).await,
         }
     }
 
@@ -253,16 +248,35 @@ impl Move<'_> {
         self.all([children, parents], each, done).await
     }
 
-    /// Returns Ironic's network interface drivers (values of `network_interface`) that reconfigure
-    /// switch ports and are not enabled in baton.
-    async fn missing_networks(&self) -> Result<Vec<&'static str>, ClientError> {
+    /// Asks about the nodes whose network interface is not enabled in baton. Returns the UUIDs of
+    /// those that may get baton's default: none, if nobody can be asked.
+    async fn accept_other_networks<'a>(
+        &self,
+        nodes: &'a [Value],
+    ) -> Result<BTreeSet<&'a str>, ClientError> {
         let drivers = self.baton.get("/v1/drivers?detail=true").await?;
-        let is_missing = |name: &&str| {
-            let mut drivers = list(&drivers["drivers"]).iter();
-            !drivers
-                .any(|driver| list(&driver["enabled_network_interfaces"]).contains(&(*name).into()))
-        };
-        Ok(draft::SWITCHED.into_iter().filter(is_missing).collect())
+        let drivers = list(&drivers["drivers"]).iter();
+        let enabled = drivers.flat_map(|driver| list(&driver["enabled_network_interfaces"]));
+        let enabled = Vec::from_iter(enabled);
+        let changing = Vec::from_iter(nodes.iter().filter(|node| {
+            let name = &node["network_interface"];
+            name.is_string() && !enabled.contains(&name) && Stage::of(node) != Some(Stage::Moved)
+        }));
+        if !changing.is_empty() && !self.skips_confirmation {
+            let names = changing.iter().map(|node| text(node, "network_interface"));
+            let question = format!(
+                "{} of {} nodes have a network interface that baton lacks ({}), so it would not manage their networks as Ironic does: move them?",
+                changing.len(),
+                nodes.len(),
+                Vec::from_iter(BTreeSet::from_iter(names)).join(", ")
+            );
+            match self.baton.ask(&question) {
+                Some(true) => {}
+                Some(false) => return Err(ClientError::new("nothing was changed")),
+                None => return Ok(BTreeSet::new()),
+            }
+        }
+        Ok(changing.iter().map(|node| text(node, "uuid")).collect())
     }
 
     /// Runs `each` for all nodes with limited concurrency, one group after the other, and prints

@@ -498,3 +498,36 @@ fn a_second_boot_follows_a_refusal_also_without_a_timeout() {
     let ramdisk = baton_model::node::ramdisk::Ramdisk::of(world.record()).expect("a boot");
     assert!(ramdisk.serves_any_machine());
 }
+
+#[test]
+fn an_inspection_for_an_enrollment_leaves_the_machine_off_however_it_ends() {
+    use baton_model::node::ramdisk::ENDS_OFF;
+    for (has_agent, is_taken_over) in [(true, false), (true, true), (false, false), (false, true)] {
+        let mut world = World::with_agent(|_| {});
+        world.settings.fast_track = Some(Duration::from_secs(300));
+        world.settings.inspection.leaves_on = true;
+        // The second inspection is an ordinary one.
+        for (arguments, expected) in [
+            (json!({ENDS_OFF: true}), PowerReading::Off),
+            (json!({}), PowerReading::On),
+        ] {
+            let response = world.verb(Verb::Inspect, arguments);
+            assert_eq!(response, Ok(NodeResponse::Accepted));
+            world.advance(Duration::from_secs(10));
+            if is_taken_over {
+                world.rebuild();
+                world.advance(Duration::from_secs(100));
+            }
+            assert_eq!(world.bmc, Ok(PowerReading::On));
+            let (seconds, state) = if has_agent {
+                world.send_heartbeat();
+                (30, ProvisionState::Manageable)
+            } else {
+                (3600, ProvisionState::InspectFailed)
+            };
+            world.advance(Duration::from_secs(seconds));
+            assert_eq!(world.state(), state);
+            assert_eq!(world.bmc, Ok(expected), "{has_agent} {is_taken_over}");
+        }
+    }
+}

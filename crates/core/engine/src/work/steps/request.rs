@@ -1,9 +1,10 @@
 //! Validates the steps of a provision request, and builds the changes that store them.
 
-use super::catalog::{progress_keys, resolve, rows_named};
+use super::catalog::{progress_keys, resolve, rows_named, uses_agent};
 use super::list;
 use super::step::StepRequest;
 use baton_model::command::NodeChange;
+use baton_model::hardware::{Provided, RescueInterface};
 use baton_model::json::Json;
 use baton_model::machine::Flow;
 use baton_model::node::edit::{NodeEdit, Refused};
@@ -93,6 +94,27 @@ pub(in crate::work) fn needs_long_limit(
     requested(node, verb, arguments).is_some_and(|(flow, steps)| {
         let mut definitions = steps.iter().filter_map(|step| resolve(node, flow, step));
         definitions.any(|definition| definition.has_long_limit)
+    })
+}
+
+/// See `WorkRules::boots_agent`.
+pub(crate) fn boots_agent(
+    node: &NodeRecord,
+    verb: Verb,
+    arguments: &Map<String, Value>,
+    provided: Provided,
+    runbook: Option<&Object>,
+) -> bool {
+    let steps = match (verb, runbook) {
+        (Verb::Delete | Verb::Provide, _) if !provided.cleans(node) => return false,
+        (Verb::Delete | Verb::Provide, None) => return uses_agent(node),
+        (Verb::Delete | Verb::Provide, Some(found)) => Some((Flow::Clean, runbook::steps(found))),
+        (Verb::Rescue, _) => return node.interfaces.rescue == RescueInterface::Agent,
+        _ => requested(node, verb, arguments),
+    };
+    steps.is_some_and(|(flow, steps)| {
+        let mut definitions = steps.iter().filter_map(|step| resolve(node, flow, step));
+        definitions.any(|definition| definition.ramdisk.needs_agent())
     })
 }
 

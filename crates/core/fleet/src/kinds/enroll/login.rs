@@ -62,6 +62,14 @@ pub(super) struct Found {
     pub(super) warning: Option<String>,
 }
 
+impl Found {
+    /// Adds to the warning.
+    pub(super) fn warn(&mut self, text: &str) {
+        let first = self.warning.take().map(|first| format!("{first}; "));
+        self.warning = Some(first.unwrap_or_default() + text);
+    }
+}
+
 /// How a node is to log in.
 pub(super) struct BmcAccess {
     pub(super) protocol: Protocol,

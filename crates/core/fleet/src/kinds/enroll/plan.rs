@@ -4,8 +4,8 @@
 use super::fields::{self, RAID, add, differs, pointer};
 use super::login::{BmcAccess, Detector, Found, Trust};
 use super::matching::{Entry, is_verified};
-use super::row::{Wanted, protocol_of, word};
-use super::{address, ports};
+use super::row::{UNFINISHED, Wanted, protocol_of, word};
+use super::{address, disk, ports, unfinished};
 use crate::backend::Request;
 use crate::differences;
 use baton_admin_types::{Certificate, EnrollAction, EnrollMachine};
@@ -28,6 +28,8 @@ use std::sync::Arc;
 
 /// The resource class of a node if neither the file nor the configuration has one.
 const RESOURCE_CLASS: &str = "baremetal";
+
+const MAY_BOOT: &str = "it has no MAC address, so if the machine is off, baton boots the ramdisk, and then switches the machine off again";
 
 /// What all rows of a request share.
 pub struct Planner {
@@ -118,9 +120,20 @@ impl Planner {
         }
         edits.extend(ports::of_row(&state, node, wanted));
         edits.extend(additions(wanted, node));
-        let node = match node {
-            Some(node) => Node::Existing(node.id),
-            None => Node::New(creation(self, &entry.name, wanted, &login)),
+        let hints = disk::new_hints(wanted, node).unwrap_or_else(|warning| {
+            found.warn(&warning);
+            None
+        });
+        let node = if let Some(node) = node {
+            let patch = hints.map(|hints| json!([add("/properties/root_device", &hints.into())]));
+            edits.extend(patch.map(Request::Patch));
+            Node::Existing(node.id)
+        } else {
+            let mut body = creation(self, &entry.name, wanted, &login);
+            if let Some(hints) = hints {
+                body["properties"]["root_device"] = hints.into();
+            }
+            Node::New(body)
         };
         let may_try_ipmi = wanted.bmc.protocol.is_none() && login.protocol == Protocol::Redfish;
         Ok(Plan {
@@ -148,6 +161,12 @@ impl Planner {
             }
             (Ok(_), Some(_)) => EnrollAction::Update,
         };
+        if let Ok(plan) = &plan
+            && action != EnrollAction::Unchanged
+            && self.may_boot(&entry, plan)
+        {
+            found.warn(MAY_BOOT);
+        }
         let certificate = found.certificate.map(|one| Certificate {
             sha256: one.sha256,
             subject: one.subject,
@@ -184,12 +203,49 @@ impl Planner {
         }
     }
 
+    /// Whether a run boots the ramdisk if the machine is off. A preview does not log in, so it cannot
+    /// know the power state.
+    fn may_boot(&self, entry: &Entry, plan: &Plan) -> bool {
+        let Ok(wanted) = &entry.wanted else {
+            return false;
+        };
+        let (state, node) = (self.state.copy(), self.node(entry));
+        let node = node.as_deref();
+        let has_mac = !wanted.ports.is_empty() || node.is_some_and(|node| has_port(&state, node));
+        let is_inspected = node.is_some_and(|node| {
+            node.inspection_finished_at.is_some()
+                || is_verified(node) && !can_be_inspected(node) && !is_enrolling(node)
+        });
+        let interface = (wanted.field("inspect_interface").as_str())
+            .or(node.map(|node| Slot::Inspect.of(&node.interfaces)))
+            .or(self
+                .enabled
+                .defaults
+                .get(&Slot::Inspect)
+                .map(|name| &**name));
+        let uses_agent = match interface {
+            Some(name) => name == "agent",
+            None => plan.login.protocol == Protocol::Ipmi && self.has_agent(),
+        };
+        uses_agent && self.serves_files && !has_mac && !is_inspected && !self.logins_only
+    }
+
+    /// Whether the inspect interface `agent` is enabled.
+    fn has_agent(&self) -> bool {
+        let enabled = self.enabled.interfaces.get(&Slot::Inspect);
+        enabled.is_some_and(|all| all.iter().any(|name| &**name == "agent"))
+    }
+
     /// Whether a run would neither send a provision request for the node nor wait for one.
     fn is_done(&self, node: &NodeRecord) -> bool {
         let has_failed = node.provision_state == ProvisionState::InspectFailed && !node.maintenance;
         let inspection = self.inspection(&self.state.copy(), node);
-        let is_inspected = matches!(inspection, Inspection::Unneeded | Inspection::Impossible(_));
+        let is_inspected = matches!(
+            inspection,
+            Inspection::Unneeded | Inspection::Running | Inspection::Impossible(_)
+        );
         is_verified(node)
+            && !unfinished::is_marked(node)
             && is_inspected
             && !has_failed
             && !is_enrolling(node)
@@ -216,7 +272,14 @@ pub(super) const fn is_enrolling(node: &NodeRecord) -> bool {
     matches!(
         node.provision_state,
         ProvisionState::Verifying | ProvisionState::Inspecting | ProvisionState::InspectWait
-    )
+    ) || is_switching_off(node)
+}
+
+/// Whether the machine is being switched off after a failed inspection.
+pub(super) const fn is_switching_off(node: &NodeRecord) -> bool {
+    matches!(node.provision_state, ProvisionState::InspectFailed)
+        && node.unfinished.power.is_some()
+        && !node.maintenance
 }
 
 /// Names what a request changes. The values can be passwords.
@@ -293,10 +356,8 @@ fn creation(options: &Planner, name: &str, wanted: &Wanted, login: &BmcAccess) -
             body[field] = name.into();
         }
     }
-    let extra = wanted.extra(true);
-    if !extra.is_empty() {
-        body["extra"] = extra.into();
-    }
+    body["extra"] = wanted.extra(true).into();
+    body["extra"][UNFINISHED] = true.into();
     body
 }
 
@@ -365,20 +426,16 @@ pub(super) enum Inspection {
     OutOfBand,
     /// The machine boots the ramdisk.
     InBand,
+    /// It would boot the ramdisk, but is on.
+    Running,
     /// The BMC lists no network card, so the node needs the inspect interface `agent`.
     NeedsAgent,
     /// Its MAC addresses stay unknown, for this reason.
     Impossible(&'static str),
 }
 
-/// The reason not to inspect a machine that is on.
-pub(super) const IS_RUNNING: &str =
-    "the machine is running, and is not restarted; `baton deploy` will find them";
-
 impl Inspection {
     fn of(options: &Planner, state: &ClusterState, node: &NodeRecord) -> Self {
-        let enabled = options.enabled.interfaces.get(&Slot::Inspect);
-        let has_agent = enabled.is_some_and(|all| all.iter().any(|name| &**name == "agent"));
         // If a card was found, another node has its port, and its machine must not be booted.
         let has_no_card = || !nic::was_any_found(state, node.id);
         let is_first = node.inspection_finished_at.is_none();
@@ -386,7 +443,7 @@ impl Inspection {
             _ if !can_be_inspected(node) => Self::Unneeded,
             InspectInterface::Redfish if is_first => Self::OutOfBand,
             _ if has_port(state, node) => Self::Unneeded,
-            InspectInterface::Redfish if has_agent && has_no_card() => Self::NeedsAgent,
+            InspectInterface::Redfish if options.has_agent() && has_no_card() => Self::NeedsAgent,
             InspectInterface::Agent if !is_first && has_no_card() => {
                 Self::Impossible("the BMC lists none; `baton deploy` will find them")
             }
@@ -395,10 +452,12 @@ impl Inspection {
                 let boot = validate(node, Slot::Boot, options.provided);
                 if !options.serves_files || boot != Validation::Good {
                     Self::Impossible("the conductor cannot boot a ramdisk; see `baton doctor`")
+                } else if node.disable_power_off {
+                    Self::Impossible("baton could not switch it off again; add one to the file")
                 } else if node.power_state == Some(PowerState::Off) {
                     Self::InBand
                 } else {
-                    Self::Impossible(IS_RUNNING)
+                    Self::Running
                 }
             }
             _ => Self::Impossible(

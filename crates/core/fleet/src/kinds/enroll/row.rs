@@ -1,6 +1,6 @@
 //! A row of the file with the defaults of the request, in the terms of a node.
 
-use baton_inventory::{Bmc, Machine, Protocol, StaticAddress};
+use baton_inventory::{Bmc, Machine, NamedDisk, Protocol, StaticAddress};
 use baton_model::driver::{BmcTarget, ipmi, redfish};
 use baton_model::ids::{NodeId, is_name};
 use baton_model::nic::NAMED_MAC;
@@ -10,6 +10,9 @@ use serde_json::{Map, Value, json};
 
 /// The key of `extra` for the address of the installed system.
 pub(super) const STATIC_ADDRESS: &str = "static_address";
+
+/// The key of `extra` that marks a node whose enrollment has not ended.
+pub(super) const UNFINISHED: &str = "enrollment_unfinished";
 
 /// The content of `driver_info`.
 pub(super) type Info = Map<String, Value>;
@@ -36,6 +39,7 @@ pub(super) struct Wanted {
     pub(super) ports: Vec<Map<String, Value>>,
     /// The address of the installed system.
     pub(super) address: Option<StaticAddress>,
+    pub(super) disk: Option<NamedDisk>,
     /// Further fields of the node, as an object.
     pub(super) fields: Secret<Value>,
 }
@@ -55,6 +59,7 @@ impl Wanted {
             rack: rack.map(|rack| rack::name_for(rack)).transpose()?,
             ports: machine.ports,
             address: machine.address,
+            disk: machine.disk,
             fields: Secret::new(machine.fields.expose().clone().into()),
         })
     }
@@ -101,6 +106,8 @@ impl Wanted {
     /// MAC address of a row becomes the primary one if `names_port`. Several only list the cards.
     pub(super) fn extra(&self, names_port: bool) -> Map<String, Value> {
         let mut extra = self.field("extra").as_object().cloned().unwrap_or_default();
+        // An export can have it.
+        extra.remove(UNFINISHED);
         let address = self
             .address
             .as_ref()
