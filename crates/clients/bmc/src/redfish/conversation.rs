@@ -9,7 +9,7 @@
 
 use super::decode;
 use super::exchange::HttpResponse;
-use super::fallback::Fallback;
+use super::login_history::Fallback;
 use super::pool::{Link, LoginMethod, RepeatSafety};
 use super::{CallScope, ONLY_READS, Shared};
 use crate::vendor::Vendor;

@@ -7,26 +7,11 @@
 
 use super::conversation::Conversation;
 use super::exchange::HttpResponse;
-use super::login_history::BasicState;
+use super::login_history::{BasicState, Fallback, LoginFailure};
 use baton_model::machine::BmcError;
 use hyper::Uri;
 use hyper::header::WWW_AUTHENTICATE;
 use tokio::time::Instant;
-
-/// Why the BMC has opened no session.
-#[derive(Clone, Copy)]
-pub(super) enum LoginFailure {
-    SessionsFull,
-    Busy,
-    /// An error that the BMC may also give for a wrong password, such as 500.
-    Other,
-}
-
-/// The failed login of a call that goes on with basic authentication.
-pub(super) struct Fallback {
-    failure: LoginFailure,
-    login_error: BmcError,
-}
 
 impl Conversation<'_> {
     /// Lets this call use basic authentication. Fails with `login_error` if that could add to the

@@ -22,6 +22,21 @@ const LOCKOUT_WINDOW: Duration = Duration::from_secs(600);
 /// An iDRAC 9 blocks a client after three failed logins in 60 s. The rest is a margin.
 const SHORT_LOCKOUT_WINDOW: Duration = Duration::from_secs(75);
 
+/// Why the BMC has opened no session.
+#[derive(Clone, Copy)]
+pub(super) enum LoginFailure {
+    SessionsFull,
+    Busy,
+    /// An error that the BMC may also give for a wrong password, such as 500.
+    Other,
+}
+
+/// The failed login of a call that goes on with basic authentication.
+pub(super) struct Fallback {
+    pub(super) failure: LoginFailure,
+    pub(super) login_error: BmcError,
+}
+
 /// The outcome of basic authentication in place of a session that the BMC could not open.
 #[derive(Clone, Copy)]
 pub(super) enum BasicState {

@@ -9,7 +9,7 @@ use super::Counters;
 use super::conversation::{Conversation, Credentials};
 use super::decode;
 use super::exchange::{HttpResponse, X_AUTH_TOKEN};
-use super::fallback::LoginFailure;
+use super::login_history::LoginFailure;
 use super::pool::RepeatSafety;
 use super::pool::{LoginMethod, RedfishSession};
 use crate::vendor::Vendor;
