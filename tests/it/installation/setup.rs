@@ -3,6 +3,7 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
+mod automation;
 mod recovery;
 mod released;
 mod trust;
