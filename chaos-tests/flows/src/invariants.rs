@@ -237,7 +237,8 @@ impl Checker {
                 (self.has_tenant_data, self.has_image) = (true, true);
             }
             Event::Step(_) | Event::Command(..) | Event::LoginRefused | Event::PasswordSet => {}
-            Event::Wet(_) | Event::Silent(_) | Event::DryReported | Event::LeakReported => {}
+            Event::Wet(_) | Event::DryReported | Event::LeakReported => {}
+            Event::Silent(_) | Event::DetectorUnread => {}
             Event::EjectRefused => self.eject_was_refused = true,
             Event::LateRequest => self.awaits_repair = true,
         }

@@ -86,6 +86,7 @@ excuses! {
     NamedStart: "An operator can still start the machine by its name",
     OverruledLeak: "guarantee 3 does not apply to it until they have reported dry once",
     LeakInReboot: "it misses a leak that begins during the reboot",
+    UnreadDetector: "A reboot goes ahead if the detectors are unreadable before its power-off",
     DelayedRequest: "a request that the network or a paused conductor has delayed can count as newer",
     CommandOnItsWay: "A command that is already on its way to the BMC can still arrive",
     NoForce: "`force_power_state_during_sync` is on",

@@ -22,6 +22,10 @@ pub(super) struct Seen {
     has_checked: bool,
     /// Whether a power-off has followed that read.
     is_in_reboot: bool,
+    /// Whether the work has failed to read the detector.
+    has_failed_check: bool,
+    /// Whether a power-off or a reset has followed that failure.
+    is_in_unchecked_reboot: bool,
     /// Whether the agent has taken software RAID apart. Each installed system may have made one.
     has_no_raid: bool,
     /// Whether the agent may run a step that installs a system, even if its deployment has ended.
@@ -45,6 +49,8 @@ impl Seen {
 
     pub(super) const fn end_reboot(&mut self) {
         (self.has_checked, self.is_in_reboot) = (false, false);
+        self.has_failed_check = false;
+        self.is_in_unchecked_reboot = false;
     }
 
     pub(super) const fn rest(&mut self) {
@@ -73,6 +79,7 @@ impl Judge {
                 self.is_at_rest = false;
                 self.must_be_on = None;
             }
+            Event::DetectorUnread => self.seen.has_failed_check = true,
             Event::DryReported => {
                 self.seen.has_checked = true;
                 self.account.promises.is_overruled = false;
@@ -97,6 +104,8 @@ impl Judge {
             Handling::Dropped | Handling::Refused => true,
         };
         seen.is_in_reboot |= seen.has_checked && matches!(action, Some(Off | SoftOff));
+        seen.is_in_unchecked_reboot |= seen.has_failed_check
+            && matches!(action, Some(Off | SoftOff | Reset | SoftReset | Cycle));
         match action {
             Some(Off) if self.seen.is_on => {
                 self.lacks_command = false;
@@ -147,6 +156,10 @@ impl Judge {
             (account.has_named_start(), Excuse::NamedStart),
             (account.promises.is_overruled, Excuse::OverruledLeak),
             (seen.is_in_reboot && !is_reported, Excuse::LeakInReboot),
+            (
+                seen.is_in_unchecked_reboot && !is_reported,
+                Excuse::UnreadDetector,
+            ),
         ];
         let excuse = excuse.into_iter().find(|one| one.0).map(|one| one.1);
         let is_allowed =

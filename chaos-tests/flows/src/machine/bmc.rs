@@ -25,6 +25,9 @@ impl Machine {
     ) -> Result<CallResponse, BmcError> {
         let (bmc, operation) = (NAME.into(), call.operation());
         if self.is_silent() {
+            if call.reads_faults() {
+                self.record(Event::DetectorUnread);
+            }
             return Err(BmcError::Silent {
                 bmc,
                 operation,

@@ -76,6 +76,8 @@ pub enum Event {
     Silent(bool),
     /// The BMC has reported its leak detector as dry.
     DryReported,
+    /// The silent BMC was asked for its leak detector.
+    DetectorUnread,
     /// The BMC has reported a leak in a search for all hardware faults.
     LeakReported,
     /// The BMC has refused a login.

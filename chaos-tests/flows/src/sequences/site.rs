@@ -210,7 +210,12 @@ impl<'a> Site<'a> {
 
     fn changes(&self) -> (u64, usize) {
         let journal = self.now.world.machine.journal();
-        let is_change = |(_, seen): &&_| !matches!(seen, Seen::LeakReported | Seen::DryReported);
+        let is_change = |(_, seen): &&_| {
+            !matches!(
+                seen,
+                Seen::LeakReported | Seen::DryReported | Seen::DetectorUnread
+            )
+        };
         (
             self.node().revision.0,
             journal.iter().filter(is_change).count(),
