@@ -16,6 +16,7 @@ pub struct BulkPreview {
     pub locked: usize,
     /// Nodes that are left out, because they are in maintenance or leak.
     pub skipped: usize,
+    /// Identifies the nodes, for the request.
     pub digest: String,
     /// For the request.
     // An emergency stop must also work at a conductor of 0.8.0 whose cluster is below feature level
@@ -43,6 +44,9 @@ pub struct DeployPreview {
     pub warnings: Vec<FailureCause>,
     /// The nodes whose volumes `raid` would replace.
     pub raid: Vec<Box<str>>,
+    /// The number of nodes that only the filter `image!=` leaves out.
+    #[schemars(with = "usize")]
+    pub left_out_by_image: Option<usize>,
 }
 
 /// The text of `user_data`, to be checked before a deployment.
@@ -74,7 +78,7 @@ pub struct DeployPlan {
 #[serde(deny_unknown_fields)]
 pub struct BulkRequest {
     pub select: String,
-    /// From a preview. The action is refused if the selector now matches other nodes.
+    /// From a preview. The action takes only those of its nodes that still match.
     pub digest: Option<String>,
     /// From a preview. A machine is left alone if it has got a power-off, an instance, a
     /// maintenance or a protection since. Default: the time of this request.
@@ -102,6 +106,9 @@ pub struct BulkRequest {
     /// `deploy` and the emergency actions.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
+    /// For `erase`: store the action as a rollout.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub detach: bool,
     #[serde(default = "default_at_once")]
     pub at_once: usize,
     /// After more failures than this, no further machine is started.
@@ -154,6 +161,7 @@ impl BulkRequest {
             protection: None,
             skip_protected: false,
             dry_run: false,
+            detach: false,
             at_once: default_at_once(),
             failures: default_failures(),
         }
@@ -348,7 +356,7 @@ pub struct BulkSummary {
     /// Whether there were more failures than the request tolerates.
     pub stopped: bool,
     pub causes: Vec<FailureCause>,
-    /// The rollout as which a detached deployment goes on.
+    /// The rollout as which a detached action goes on.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "u32")]
     pub rollout: Option<u32>,

@@ -61,6 +61,9 @@ pub struct DecisionRequest {
     pub select: Option<String>,
     #[serde(default)]
     pub dry_run: bool,
+    /// From a dry run. The decision then takes no other nodes, and ends no other hold.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub digest: Option<String>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -68,6 +71,9 @@ pub struct DecisionResult {
     pub names: Vec<Box<str>>,
     pub skipped: Vec<SkippedNode>,
     pub ends_hold: bool,
+    /// Only after a dry run, for the request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub digest: Option<String>,
     pub hold: Option<Hold>,
 }
 

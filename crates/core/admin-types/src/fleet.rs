@@ -210,6 +210,9 @@ pub struct Rack {
 #[serde(deny_unknown_fields)]
 pub struct RackRequest {
     pub select: String,
+    /// From the preview of the bulk action `edit`. No other nodes are changed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub digest: Option<String>,
     /// Null restores the default, which is the subnet of the node's BMC.
     #[serde(deserialize_with = "Option::deserialize")]
     #[schemars(required, extend("type" = ["string", "null"]))]

@@ -39,8 +39,11 @@ pub struct Rollouts {
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Rollout {
     pub id: u32,
-    /// Empty for a deployment.
+    /// Empty for a deployment or an erasure.
     pub runbook: Box<str>,
+    /// Whether it erases and releases its machines.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub erases: bool,
     /// Only for a deployment.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
@@ -114,6 +117,10 @@ pub struct RolloutDetail {
     /// its start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stages: Vec<crate::StageTime>,
+    /// For an erasure without a machine in progress: the records of the machines that have had no
+    /// instance since, for up to 10,000 disks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub erasures: Vec<crate::Erasure>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

@@ -109,7 +109,7 @@ impl Action {
             Self::Release | Self::Erase => {
                 Some(Release::new(node, overwrites).effect(node, provided))
             }
-            Self::Deploy => Some(deploy::effect(node, provided, keeps_data)),
+            Self::Deploy => Some(deploy::effect(state, node, provided, keeps_data)),
             Self::Remove => Some(removal_effect(node, selector_names(select, node), provided)),
             _ => None,
         };

@@ -658,9 +658,11 @@ impl Entry<'_> {
             }
             NodeChange::RaidConfig(config) => record.raid_config = config,
             NodeChange::ForgetInstance => {
-                record.instance_uuid = None;
+                if !(self.state.has(Feature::KeptAllocations) && record.keeps_allocation()) {
+                    record.instance_uuid = None;
+                    record.allocation_uuid = None;
+                }
                 record.kept.remove("instance_name");
-                record.allocation_uuid = None;
                 record.instance_info = Json::EMPTY.into();
                 record.system = None;
             }

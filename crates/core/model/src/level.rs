@@ -198,7 +198,7 @@ features! {
         IntactImages,
         /// Conductors serve no config drives. An older one would still give its agent such a URL.
         InlineConfigDrives,
-        /// A node stores its remote disks, the WWNs of its volumes, the hints and the array with
+        /// A node stores its remote disks, the WWNs of its disks, the hints and the array with
         /// which its system was written, and whether it has had an instance.
         DiskPlans,
         /// An inspection without ports serves only the machine with the node's UUID. An older
@@ -212,6 +212,12 @@ features! {
         /// The ramdisk images of a former project are removed, and its running agent gets no
         /// further work. Rescue images have authors.
         FormerProjectRamdisks,
+        /// An undeployment that `baton deploy` has requested keeps the node's allocation.
+        KeptAllocations,
+        /// The history says who has resumed or accepted, and which maintenance was replaced.
+        DecisionHistory,
+        /// The history gets no row when the repetition of an emergency stop fails as before.
+        QuietRepetitions,
     }
 }
 

@@ -98,6 +98,13 @@ pub struct Deployment {
     /// Whether the operator has given `checksum` as digits, so that it tells images apart.
     #[serde(default, with = "Since::<8>")]
     pub compares_checksum: bool,
+    /// The machines that an earlier run has begun, and that the selector leaves out. They count as
+    /// in progress, and get no request.
+    #[serde(default, with = "Since::<9>")]
+    pub awaited: BTreeSet<NodeId>,
+    /// The allocations whose machines are deployed like free ones.
+    #[serde(default, with = "Since::<9>")]
+    pub allocations: BTreeSet<Uuid>,
 }
 
 /// The nodes for which no conductor can provide the deploy agent, by the cause.
@@ -112,7 +119,7 @@ impl fmt::Debug for Deployment {
 /// What the operator has confirmed, apart from the machines.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Settings {
-    /// The name of the runbook; empty for a deployment.
+    /// The name of the runbook; empty for a deployment or an erasure.
     pub runbook: Box<str>,
     /// The UUID and the revision of the runbook. No other revision is run.
     pub confirmed: (Uuid, Revision),
@@ -133,6 +140,9 @@ pub struct Settings {
     /// Unless it is 0, this replaces `at_once` for a model of which a machine has succeeded.
     #[serde(default, with = "Since::<7>")]
     pub widened: usize,
+    /// Whether the rollout erases and releases its machines, and runs no baseline.
+    #[serde(default, with = "Since::<9>")]
+    pub erases: bool,
 }
 
 /// A machine as it was when the operator confirmed the rollout.

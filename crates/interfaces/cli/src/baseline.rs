@@ -83,6 +83,41 @@ impl BaselineArgs {
     }
 }
 
+/// Fails for the machines that an earlier run has not finished, and that no rollout takes in their
+/// present state. A failed service keeps a machine out of use even if it has the wanted values.
+fn check_finished(nodes: &[Node], differing: &BTreeSet<&str>) -> Result<(), ClientError> {
+    let mut causes = BTreeMap::<&str, Vec<Box<str>>>::new();
+    for node in nodes {
+        let cause = match node.state.as_str() {
+            "service failed" => {
+                "a service has failed; correct the cause, end any maintenance, and run `baton abort NAME`"
+            }
+            _ if !differing.contains(&*node.name) => continue,
+            "clean failed" => {
+                "a cleaning has failed; correct the cause, end the maintenance, and run `baremetal node manage NAME`"
+            }
+            "servicing" | "service wait" | "cleaning" | "clean wait" => {
+                "a service or a cleaning is running; wait for its end"
+            }
+            _ => continue,
+        };
+        causes
+            .entry(cause)
+            .or_default()
+            .push(node.name.as_str().into());
+    }
+    if causes.is_empty() {
+        return Ok(());
+    }
+    let lines = causes
+        .iter()
+        .map(|(cause, names)| format!("{}: {cause}\n", render::names(names, names.len() as u64)));
+    let lines = String::from_iter(lines);
+    Err(ClientError::new(format!(
+        "these machines are not finished:\n{lines}Then run this command again."
+    )))
+}
+
 /// Describes these nodes in the format of a conductor's preview.
 fn preview_of(nodes: &[Node]) -> wire::BulkPreview {
     let count = |is: fn(&Node) -> bool| nodes.iter().filter(|node| is(node)).count();
@@ -314,6 +349,7 @@ impl AdminClient {
         }
         let differing: BTreeSet<&str> =
             baseline.differing.names.iter().map(AsRef::as_ref).collect();
+        let finished = check_finished(&nodes, &differing);
         nodes.retain(|node| differing.contains(&*node.name));
         let mut skipped: BTreeMap<&str, Vec<Box<str>>> = BTreeMap::new();
         nodes.retain(|node| {
@@ -331,8 +367,7 @@ impl AdminClient {
             print(&format!("skipped, {why}: {names}"));
         }
         if nodes.is_empty() {
-            print("no machine needs a change");
-            return Ok(());
+            return finished.inspect(|()| print("no machine needs a change"));
         }
         let names: Vec<_> = nodes.iter().map(|node| node.name.clone()).collect();
         let (steps, names) = (joined(&baseline.steps), joined(&names));
@@ -344,7 +379,7 @@ impl AdminClient {
         }
         if args.dry_run {
             print("nothing was changed");
-            return Ok(());
+            return finished;
         }
         let preview = preview_of(&nodes);
         let question = pace_of(&preview, args.at_once, args.failures)
@@ -368,6 +403,6 @@ impl AdminClient {
             per_rack: args.per_rack,
             failures: args.failures,
         };
-        self.roll_out(&request, print).await
+        self.roll_out(&request, print).await.and(finished)
     }
 }

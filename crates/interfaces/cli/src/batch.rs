@@ -205,7 +205,7 @@ pub(super) fn describe(wire::FailureCause { cause, nodes }: &wire::FailureCause)
 }
 
 /// Returns the record of an erasure, with a line for each disk.
-fn describe_erasure(one: &wire::Erasure) -> String {
+pub(super) fn describe_erasure(one: &wire::Erasure) -> String {
     let at = display_text(&one.created_at).replace('T', " ");
     let mut rows = vec![["DISK", "RESULT", "MODEL", "SERIAL", "GB"].map(str::to_owned)];
     rows.extend(one.disks.iter().map(|disk| {

@@ -136,18 +136,20 @@ impl AdminClient {
             .transpose()?;
         self.warn_of_patterns(select.as_deref().unwrap_or_default(), warn)
             .await;
-        let body = |dry_run: bool| wire::DecisionRequest {
+        let body = |dry_run: bool, digest| wire::DecisionRequest {
             select: select.clone(),
             dry_run,
+            digest,
         };
-        let mut response: wire::DecisionResult = self.call(&path, &body(true)).await?;
+        let mut response: wire::DecisionResult = self.call(&path, &body(true, None)).await?;
         if !args.dry_run {
             let count = response.names.len();
             let question = format!("{}: {count} machines?", decision.question);
-            if count > 1 && !args.yes && !self.confirm(&question) {
-                return Err(ClientError::new("nothing was changed"));
-            }
-            response = self.call(&path, &body(false)).await?;
+            let digest = match count > 1 && !args.yes {
+                true => self.confirm_preview(&question, response.digest)?,
+                false => None,
+            };
+            response = self.call(&path, &body(false, digest)).await?;
         }
         for node in &response.skipped {
             let (name, why) = (display_text(&node.name), display_text(&node.why));

@@ -255,12 +255,19 @@ impl AdminClient {
         if let Some(warning) = &preview.warning {
             warn(warning);
         }
-        if preview.matching == 0 {
-            return Err(ClientError::new(format!("no node matches `{select}`")));
+        let has_machines = preview.matching > 0;
+        match preview
+            .deploy
+            .as_ref()
+            .and_then(|deploy| deploy.left_out_by_image)
+        {
+            _ if has_machines => {}
+            Some(count @ 1..) => print(&format!("`image!=` leaves out all {count} machines")),
+            _ => return Err(ClientError::new(format!("no node matches `{select}`"))),
         }
         let is_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
         let waits = args.wait.is_some() || is_terminal && !args.no_wait;
-        if let Some(deploy) = &preview.deploy {
+        if let Some(deploy) = preview.deploy.as_ref().filter(|_| has_machines) {
             if is_terminal || args.dry_run {
                 print(&table(&deploy.machines, preview.matching, args.raid));
             }
@@ -325,7 +332,7 @@ impl AdminClient {
             }
         };
         let path = format!("{PATH}?progress=true&widen={}", args.at_once.is_none());
-        if !args.yes && !args.dry_run {
+        if has_machines && !args.yes && !args.dry_run {
             // Some warnings need the image, and would come too late for an instance.
             if overwrites && preview.active > 0 && io::stdin().is_terminal() {
                 print("comparing the image with the machines");
@@ -337,11 +344,13 @@ impl AdminClient {
                 return Err(ClientError::new("nothing was changed"));
             }
         }
-        print("downloading and verifying the image");
+        if has_machines {
+            print("downloading and verifying the image");
+        }
         let result = self.run_bulk(&path, &body(args.dry_run), out).await;
         if args.dry_run {
             print("nothing was changed");
-        } else if result.is_err() && !overwrites {
+        } else if result.is_err() && (!overwrites || select.contains("image!=")) {
             print("The same command continues, and leaves finished machines alone.");
         } else if result.is_err() && preview.matching > 1 {
             print(

@@ -100,6 +100,10 @@ pub enum LifecycleCommand {
         /// `skip_block_devices`. That can take hours.
         #[arg(long)]
         erase: bool,
+        /// With `--erase`: run the erasure as a rollout, which the cluster continues without this
+        /// command. `baton rollout follow` waits for the rollout, and prints the records.
+        #[arg(long, requires = "erase")]
+        detach: bool,
     },
     /// Stop the running systems of deployed machines, and boot a rescue ramdisk. You can log in to
     /// the ramdisk as the user `rescue`. The disks stay unchanged.
@@ -242,8 +246,14 @@ impl LifecycleCommand {
             Self::Release {
                 machines,
                 erase: false,
+                ..
             } => (machines, "release", "release", Always),
-            Self::Release { machines, .. } => (machines, "erase", "erase and release", Always),
+            Self::Release {
+                machines, detach, ..
+            } => {
+                body.detach = detach && !machines.dry_run;
+                (machines, "erase", "erase and release", Always)
+            }
             Self::Rescue {
                 machines,
                 end: true,

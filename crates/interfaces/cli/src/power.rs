@@ -15,7 +15,6 @@ use baton_admin_types::Impact;
 use baton_model::node::power::PowerRequest;
 use clap::ValueEnum as _;
 use clap_complete::engine::ArgValueCompleter;
-use std::io::IsTerminal as _;
 
 /// The power actions of `baton power`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -101,15 +100,13 @@ impl PowerArgs {
         format!("/admin/v1/bulk/{emergency}{action}")
     }
 
-    /// Shows the preview and, for more than one machine, asks for confirmation. Returns whether to
-    /// proceed.
-    fn review(
+    /// Shows the warnings of the preview, and in a dry run its machines.
+    fn show(
         &self,
-        operator: &AdminClient,
         preview: &wire::BulkPreview,
         print: &dyn Fn(&str),
         warn: &dyn Fn(&str),
-    ) -> Result<bool, ClientError> {
+    ) -> Result<(), ClientError> {
         if let Some(warning) = preview.warning.as_deref() {
             warn(warning);
         }
@@ -128,17 +125,27 @@ impl PowerArgs {
             let names: Vec<String> = preview.names.iter().map(display_text).collect();
             print(format!("{}\n{}", names.join("\n"), refusals(preview)).trim_end());
             print(&format!("{count} machines; nothing was changed"));
-            return Ok(false);
+        }
+        Ok(())
+    }
+
+    /// Asks for confirmation of more than one machine, and returns the digest for the request. An
+    /// emergency stop takes all machines that match when it arrives.
+    fn confirm(
+        &self,
+        operator: &AdminClient,
+        preview: &wire::BulkPreview,
+    ) -> Result<Option<String>, ClientError> {
+        if preview.matching < 2 || self.yes {
+            return Ok(None);
         }
         let emergency = if self.emergency { "emergency " } else { "" };
         let what = format!("{emergency}{}", self.action.request());
         let is_paced = !self.emergency && self.action != PowerAction::On;
         let pace = is_paced.then(|| pace_of(preview, self.at_once, self.failures));
         let question = pace.unwrap_or_default() + &question_of(&what, preview);
-        if count > 1 && !self.yes && !operator.confirm(&question) {
-            return Err(ClientError::new("nothing was changed"));
-        }
-        Ok(true)
+        let digest = (!self.emergency).then(|| preview.digest.clone());
+        operator.confirm_preview(&question, digest)
     }
 }
 
@@ -153,10 +160,13 @@ pub(super) fn pace_of(preview: &wire::BulkPreview, at_once: usize, failures: usi
         1 => "The command stops after 1 failure".to_owned(),
         count => format!("The command stops after {count} failures"),
     };
-    format!(
-        "Up to {down} of the {} machines in use go down at once (--at-once). {end} (--failures).\n",
-        preview.active
-    )
+    let down = match preview.active {
+        1 => "The machine in use goes down".to_owned(),
+        active => {
+            format!("Up to {down} of the {active} machines in use go down at once (--at-once)")
+        }
+    };
+    format!("{down}. {end} (--failures).\n")
 }
 
 /// Returns the confirmation prompt for applying the action `what` to these machines.
@@ -219,17 +229,13 @@ impl AdminClient {
         if args.dry_run && !args.emergency {
             self.check_bulk(&path, body(), &mut preview).await?;
         }
-        if !args.review(self, &preview, print, warn)? {
+        args.show(&preview, print, warn)?;
+        if args.dry_run {
             out.result(&preview);
             return end_dry_run(&preview);
         }
-        // The digest identifies the list of machines in the preview. If the request has a digest,
-        // the conductor acts only if the selector still matches exactly those machines. That
-        // matters only if a person has confirmed the list, so the digest is sent only then. An
-        // emergency power-off never sends it, because a changed list must not prevent that action.
-        let is_confirmed = !args.yes && !args.emergency && std::io::stdin().is_terminal();
         let body = wire::BulkRequest {
-            digest: is_confirmed.then_some(preview.digest),
+            digest: args.confirm(self, &preview)?,
             as_of: preview.as_of,
             ..body()
         };

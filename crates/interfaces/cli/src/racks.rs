@@ -81,6 +81,7 @@ impl RackCommand {
         let select = selector(&select, Impact::Changes)?;
         let body = wire::RackRequest {
             select: select.clone(),
+            digest: None,
             rack,
         };
         let operator = report.admin.operator()?;

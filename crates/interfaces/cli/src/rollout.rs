@@ -1,9 +1,9 @@
-//! `baton rollout`: shows, follows, pauses, resumes and cancels rollouts. A rollout runs a baseline
-//! or a deployment on many machines, in the cluster. The command also lists and cancels the
-//! operations that conductors run for other commands.
+//! `baton rollout`: shows, follows, pauses, resumes and cancels rollouts. A rollout runs a baseline,
+//! a deployment or an erasure on many machines, in the cluster. The command also lists and cancels
+//! the operations that conductors run for other commands.
 
 use super::args::{AdminArgs, FormatArgs, Output, ReportArgs};
-use super::batch::Outcome;
+use super::batch::{Outcome, describe_erasure};
 use super::progress::{print_stages, stages};
 use super::status::{cells, columns, display_text};
 use super::{AdminClient, ClientError, parse, with_query};
@@ -83,7 +83,11 @@ fn table(rollouts: &[wire::Rollout]) -> String {
     for one in rollouts {
         rows.push(cells![
             one.id,
-            one.image.as_ref().map_or(&*one.runbook, |_| "(deploy)"),
+            match &one.image {
+                Some(_) => "(deploy)",
+                None if one.erases => "(erase)",
+                None => &*one.runbook,
+            },
             one.status,
             one.total,
             one.waiting,
@@ -140,6 +144,9 @@ fn detail(detail: &wire::RolloutDetail) -> String {
     }
     if let Some(stages) = stages(&detail.stages) {
         head = format!("{head}\n{}", stages.trim_end());
+    }
+    for erasure in &detail.erasures {
+        head = format!("{}\n{}", head.trim_end(), describe_erasure(erasure));
     }
     if machines.is_empty() {
         return head;
@@ -270,6 +277,9 @@ impl AdminClient {
             }
             if has_ended(&now) {
                 print_stages(&detail.stages, print);
+                for erasure in &detail.erasures {
+                    print(&describe_erasure(erasure));
+                }
             }
             if now.status == Cancelled && has_ended(&now) {
                 return Err(ClientError::new(progress(&now)));
@@ -281,9 +291,9 @@ impl AdminClient {
                     all: now.total,
                     done: now.done,
                     failed: now.failed,
-                    // The machines that a deployment skips do not count towards the limit.
+                    // Only a baseline counts the machines that it skips towards the limit.
                     is_stopped: now.failed > now.failures
-                        && (now.image.is_none() || now.status == Stopped),
+                        && (!now.runbook.is_empty() || now.status == Stopped),
                 };
                 return outcome.report(print);
             } else if (now.status == Paused) != is_paused {

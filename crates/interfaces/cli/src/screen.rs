@@ -79,6 +79,19 @@ impl AdminClient {
             !self.requires_yes
         })
     }
+
+    /// Like [`Self::confirm`], for the machines of a preview with this `digest`. Returns the digest
+    /// for the request, which binds it to what a person has confirmed.
+    pub(super) fn confirm_preview(
+        &self,
+        question: &str,
+        digest: Option<String>,
+    ) -> Result<Option<String>, ClientError> {
+        match self.confirm(question) {
+            true => Ok(digest.filter(|_| io::stdin().is_terminal())),
+            false => Err(ClientError::new("nothing was changed")),
+        }
+    }
 }
 
 /// Returns the first line of a file.

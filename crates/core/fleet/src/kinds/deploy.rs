@@ -4,6 +4,7 @@
 //! `instance_info` has a digest of what was asked for. It tells a deployment of this operation from
 //! the instance of somebody else.
 
+mod allocation;
 mod disk;
 mod finding;
 mod first_boot;
@@ -21,6 +22,7 @@ mod site;
 #[cfg(test)]
 mod tests;
 
+pub use allocation::{allocations, is_in_use};
 pub use preview::{preview, twins};
 pub use raid::{missing_part, names_controller};
 pub use site::ConductorHosts;
@@ -31,6 +33,7 @@ use crate::kind::{Failure, Kind, Next, Step, View, check_in_service, skip_unless
 use crate::places::Widening;
 use crate::retry::Retries;
 use crate::runner::Runner;
+use allocation::{has_instance, has_system};
 use baton_admin_types::{DeployRequest, FirstBoot};
 use baton_model::boot_report::{check_port, has_port};
 use baton_model::disks::{CleaningSteps, Effect};
@@ -53,6 +56,7 @@ use plan::Plan;
 use raid::Arrays;
 use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The key of the digest in `instance_info`, which an undeployment clears.
@@ -119,6 +123,8 @@ pub fn parse(request: &DeployRequest) -> Result<Deployment, String> {
         unbootable: Vec::new(),
         keeps_data: request.keep_data,
         compares_checksum: checksum.and_then(digits).is_some(),
+        awaited: BTreeSet::new(),
+        allocations: BTreeSet::new(),
     })
 }
 
@@ -155,6 +161,13 @@ fn cause_of<'a>(causes: &'a Unbootable, node: &NodeRecord) -> Option<&'a str> {
     found.map(|(cause, _)| cause.as_str())
 }
 
+/// Whether a deployment has failed on a machine whose data nobody has given up.
+#[must_use]
+pub fn has_failed_reinstallation(node: &NodeRecord) -> bool {
+    node.provision_state == State::DeployFailed
+        && (node.holders().has_run || has_key(node, keep_data::MARKER))
+}
+
 /// Returns the warning about a node that needs the image, and so was not in the preview.
 #[must_use]
 pub fn image_warning(
@@ -164,7 +177,7 @@ pub fn image_warning(
     provided: Provided,
 ) -> Option<String> {
     let plan = || Plan::new(state, node, wanted, Arrays::expected(node, provided));
-    let plan = (wanted.overwrite || !node.has_instance()).then(plan);
+    let plan = (wanted.overwrite || !has_instance(node, wanted)).then(plan);
     let plan = plan.filter(|plan| plan.refusal().is_none())?;
     plan.warning_after_preview(state, node)
 }
@@ -185,45 +198,31 @@ impl Kind for Deploy {
         }
         let has_deployed = last == Some(Deploying);
         if let Some(activity) = view.activity() {
-            let is_deploying =
-                matches!(node.provision_state, State::Deploying | State::WaitCallBack);
             return match last {
                 _ if self.is_dry_run => Err(Failure::skipped(format!("it is {activity}"))),
                 // An earlier run has begun it.
-                _ if is_deploying
-                    && !has_deployed
-                    && self.is_same_image(&node.instance_info.summary_map()) =>
-                {
+                _ if !has_deployed && self.is_deploying(node) => {
                     Ok(Step::Enter(Stage::Deploy(Deploying)))
                 }
                 None => Ok(Step::Enter(Stage::Deploy(Busy))),
                 Some(_) => view.wait_for(activity),
             };
         }
-        if node.provision_state == State::Active && self.is_same_image(&node.installed_image()) {
-            let started = node.system.as_ref().map(|system| system.started);
-            let wait_ms = self
-                .wanted
-                .wait_minutes
-                .map(|minutes| u64::from(minutes) * 60_000);
-            let waits = wait_ms.is_some() && !self.is_dry_run;
-            let since = node.provision_updated_at.unwrap_or_default();
-            let is_recent = Some(view.now.0.saturating_sub(since.0)) < wait_ms;
-            if has_deployed || !self.wanted.overwrite {
-                let (text, stage) = match (has_deployed, started) {
-                    (true, Some(_)) if waits => ("active", Stage::Deploy(Booting)),
-                    (true, _) => ("active", Stage::Succeeded),
-                    (false, Some(None)) if waits && is_recent => {
-                        ("already deployed", Stage::Deploy(Booting))
-                    }
-                    (false, Some(None)) if waits => (
-                        "already deployed; its system has not reported a start",
-                        Stage::Unchanged,
-                    ),
-                    (false, _) => ("already deployed", Stage::Unchanged),
-                };
-                return Ok(Step::Report(with_kept_disks(text, node), stage));
-            }
+        let is_awaited = self.wanted.awaited.contains(&node.id);
+        if self.runs_on(node) && (has_deployed || is_awaited || !self.wanted.overwrite) {
+            let waits = self.wanted.wait_minutes.is_some() && !self.is_dry_run;
+            let (text, stage) = match has_deployed {
+                true if waits && node.system.is_some() => ("active", Stage::Deploy(Booting)),
+                true => ("active", Stage::Succeeded),
+                false if waits && self.is_silent(node) => (
+                    "already deployed, but its system has not reported a start",
+                    Stage::Deploy(Booting),
+                ),
+                false => ("already deployed", Stage::Unchanged),
+            };
+            return Ok(Step::Report(with_kept_disks(text, node), stage));
+        } else if is_awaited {
+            return Err(node.last_error.as_deref().unwrap_or(CHANGED).into());
         }
         let (verb, next) = self.choose(node, has_port(view.state, node), last)?;
         if Some(next) <= last {
@@ -312,6 +311,31 @@ impl Deploy {
         result.inspect_err(|_| enter(&Stage::Failed))
     }
 
+    /// Whether an earlier run of this deployment has left a machine in progress. An operator gets
+    /// past a dead machine by setting maintenance.
+    #[must_use]
+    pub fn is_in_progress(&self, node: &NodeRecord) -> bool {
+        let waits = self.wanted.wait_minutes.is_some();
+        self.is_deploying(node) && !node.maintenance || waits && self.is_silent(node)
+    }
+
+    fn is_deploying(&self, node: &NodeRecord) -> bool {
+        matches!(node.provision_state, State::Deploying | State::WaitCallBack)
+            && self.is_same_image(&node.instance_info.summary_map())
+    }
+
+    fn runs_on(&self, node: &NodeRecord) -> bool {
+        node.provision_state == State::Active && self.is_same_image(&node.installed_image())
+    }
+
+    /// Whether a machine in service has this image, and its system has not reported its start.
+    fn is_silent(&self, node: &NodeRecord) -> bool {
+        let system = node.system.as_ref();
+        system.is_some_and(|system| system.started.is_none())
+            && !node.maintenance
+            && self.runs_on(node)
+    }
+
     fn is_set_in(&self, node: &NodeRecord) -> bool {
         self.is_same_request(&node.instance_info.summary_map())
     }
@@ -346,7 +370,8 @@ impl Deploy {
         } else if view.elapsed.as_secs() >= minutes * 60 {
             Err(format!(
                 "it is active, but its system has not reported a start in {minutes} min. Check on its \
-                 console that it boots, has a network, and reaches `http_url` of [deploy]"
+                 console that it boots, has a network, and reaches `http_url` of [deploy]. A second run \
+                 waits for it again, unless it is in maintenance"
             )
             .into())
         } else {
@@ -365,7 +390,7 @@ impl Deploy {
         }
         let mut node = node.clone();
         // An undeployment clears `instance_info`, which can have a boot mode.
-        if node.has_instance() && !self.wanted.keeps_data {
+        if has_system(&node) && !self.wanted.keeps_data {
             node.instance_info = Json::EMPTY.into();
         }
         self.provided.check_boot_mode(&node)?;
@@ -403,12 +428,16 @@ impl Deploy {
             ));
         }
         let is_retry = state == State::DeployFailed
-            && node.instance_uuid.is_none()
+            && (node.instance_uuid.is_none() || allocation::is_taken(node, &self.wanted))
             && self.is_set_in(node)
             && !has_data
             && !(overwrites && node.holders().has_run);
-        let has_instance = node.has_instance() && !is_retry;
-        if has_instance && !overwrites {
+        let has_instance = has_instance(node, &self.wanted) && !is_retry;
+        if has_instance && !has_system(node) {
+            return Err(Failure::skipped(
+                "an allocation has claimed it, so only its exact name selects it",
+            ));
+        } else if has_instance && !overwrites {
             return Err(Failure::skipped(
                 "it has an instance, which only --overwrite replaces",
             ));
@@ -457,7 +486,7 @@ impl Deploy {
         check_node(node)?;
         let verb = match node.provision_state {
             State::Active | State::DeployFailed => Verb::Rebuild,
-            State::Available if !node.has_instance() => Verb::Deploy,
+            State::Available if !has_instance(node, &self.wanted) => Verb::Deploy,
             state => {
                 let text = format!(
                     "it is {state}, and --keep-data takes only machines that are active, available or deploy failed"
@@ -503,19 +532,23 @@ fn has_key(node: &NodeRecord, key: &str) -> bool {
 }
 
 /// Describes what a deployment does to the disks of a node, for a preview.
-pub(crate) fn effect(node: &NodeRecord, provided: Provided, keeps_data: bool) -> String {
+pub(crate) fn effect(
+    state: &ClusterState,
+    node: &NodeRecord,
+    provided: Provided,
+    keeps_data: bool,
+) -> String {
+    let allocation = allocation::describe(state, node).unwrap_or_default();
     if keeps_data {
-        return keep_data::EFFECT.to_owned();
+        return allocation + keep_data::EFFECT;
     }
-    let condition = node
-        .has_instance()
-        .then_some("if its instance is destroyed, ");
+    let condition = has_system(node).then_some("if its instance is destroyed, ");
     let raid = raid::wanted(node, Arrays::expected(node, provided)).map(
         |_| "; but --raid destroys the data of the disks that it uses, and of any software RAID",
     );
     let effect = Effect::of_deployment(node, provided);
     format!(
-        "{}{effect}{}",
+        "{allocation}{}{effect}{}",
         condition.unwrap_or_default(),
         raid.unwrap_or_default()
     )

@@ -3,6 +3,8 @@
 use crate::backend::Request;
 use crate::kind::{Failure, Kind, Next, Step, View};
 use crate::retry::Retries;
+use crate::runner::Runner;
+use baton_model::ids::NodeId;
 use baton_model::node::protection::ProtectionKind;
 
 pub(super) enum Maintenance {
@@ -50,6 +52,24 @@ impl Kind for Maintenance {
         };
         Ok(Step::Send(request, true))
     }
+}
+
+/// Sets maintenance, and reports the reason that it has replaced. Whoever ends this maintenance
+/// also ends that one.
+pub(super) async fn set(
+    runner: &Runner,
+    node: NodeId,
+    reason: Option<String>,
+) -> Result<(), Failure> {
+    let before = runner.record(node)?;
+    runner.run(node, &Maintenance::Set(reason)).await?;
+    let after = runner.record(node).ok();
+    if let Some(former) = after.and_then(|after| after.replaced_maintenance(&before)) {
+        runner.report(&format!(
+            "it was in maintenance already, for this reason: {former}"
+        ));
+    }
+    Ok(())
 }
 
 fn stays(kind: ProtectionKind) -> Failure {

@@ -145,6 +145,9 @@ impl Action {
     pub fn check(self, request: &BulkRequest, nodes: usize) -> Result<(), &'static str> {
         let password = request.rescue_password.as_deref().unwrap_or_default();
         match (self, &request.edit) {
+            _ if request.detach && (self != Self::Erase || request.dry_run) => Err(
+                "Only `erase` takes `detach`, without `dry_run`; a deployment has `deploy.detach`.",
+            ),
             (Self::Rescue, _) if password.trim().is_empty() => Err("A rescue needs a password."),
             (Self::Lift, _) => lifted(request).map(drop),
             (Self::Edit, None) => Err(r#"Send "edit": {"patch": [...]}."#),
@@ -203,7 +206,7 @@ impl Action {
             Self::Fence if *is_for_reboot => fence::fence_for_reboot(runner, node).await,
             Self::Fence => emergency::run(runner, node, KeepOff::With(ProtectionKind::Fence)).await,
             Self::Unfence => runner.run(node, &fence::Unfence).await,
-            Self::SetMaintenance => runner.run(node, &Maintenance::Set(reason.clone())).await,
+            Self::SetMaintenance => maintenance::set(runner, node, reason.clone()).await,
             Self::EndMaintenance if is_named()? || names(&node.to_string()) => {
                 runner.run(node, &Maintenance::EndNamed).await
             }

@@ -11,6 +11,7 @@ use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::verdict::{Action, Initiator, decide};
+use baton_model::rollout::{self, DeployStage};
 use serde_json::json;
 
 pub(crate) struct Release {
@@ -26,6 +27,8 @@ const RETIRED: &str = "it is retired, so only --erase cleans it";
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stage {
     Nothing,
+    /// The node has got the protection `erasure`.
+    Protected,
     Undeploying,
     Managing,
     Overwriting,
@@ -33,7 +36,47 @@ pub(crate) enum Stage {
     Ended,
 }
 
+/// The stages, with their forms in a rollout.
+const STORED: [(Stage, rollout::Stage); 7] = [
+    (Stage::Nothing, rollout::Stage::Comparing),
+    (
+        Stage::Protected,
+        rollout::Stage::Deploy(DeployStage::Prepared),
+    ),
+    (
+        Stage::Undeploying,
+        rollout::Stage::Deploy(DeployStage::Undeploying),
+    ),
+    (Stage::Managing, rollout::Stage::Managing),
+    (
+        Stage::Overwriting,
+        rollout::Stage::Deploy(DeployStage::Cleaning),
+    ),
+    (Stage::Providing, rollout::Stage::Providing),
+    (Stage::Ended, rollout::Stage::Succeeded),
+];
+
+impl Stage {
+    /// Returns the stage of a machine in a rollout that erases.
+    pub(crate) fn of(stored: rollout::Stage) -> Self {
+        let found = STORED.iter().find(|(_, form)| *form == stored);
+        found.map_or(Self::Nothing, |(stage, _)| *stage)
+    }
+
+    /// Whether a request has changed the provision state.
+    fn has_begun(self) -> bool {
+        self > Self::Protected
+    }
+}
+
 impl Release {
+    /// Creates the kind for a rollout that erases, and that was created at this time.
+    pub(crate) fn of_rollout(node: &NodeRecord, created_at: WallMs) -> Self {
+        let mut release = Self::new(node, true);
+        release.erased_before.take_if(|at| *at >= created_at);
+        release
+    }
+
     pub(crate) fn new(node: &NodeRecord, overwrites: bool) -> Self {
         Self {
             overwrites,
@@ -81,7 +124,12 @@ impl Kind for Release {
 
     /// A machine that has begun must not stay `available` with the data of its last user.
     fn outlasts_client(last: &Stage) -> bool {
-        *last != Stage::Nothing
+        last.has_begun()
+    }
+
+    fn stored(stage: &Stage) -> Option<rollout::Stage> {
+        let found = STORED.iter().find(|(own, _)| own == stage);
+        found.map(|(_, form)| *form)
     }
 
     fn next(&self, last: &Stage, view: &View<'_>) -> Next<Stage> {
@@ -90,16 +138,16 @@ impl Kind for Release {
             return Ok(Step::Done);
         }
         // An undeployment also aborts a deployment.
-        let can_undeploy = last == Stage::Nothing && state.after(Verb::Delete).is_some();
+        let can_undeploy = !last.has_begun() && state.after(Verb::Delete).is_some();
         if let Some(activity) = view.activity().filter(|_| !can_undeploy) {
             return view.wait_for(activity);
         }
-        if last != Stage::Nothing && (state.is_failed() || state == State::Enroll) {
+        if last.has_begun() && (state.is_failed() || state == State::Enroll) {
             return Err(node.last_error.as_deref().unwrap_or(state.as_str()).into());
         }
         let is_owed = node.is_protected_by(ProtectionKind::Erasure);
         // The cleaning of the undeployment can have erased the disks, and ended the protection.
-        let may_be_erased = last != Stage::Nothing;
+        let may_be_erased = last.has_begun();
         let must_overwrite =
             (self.overwrites && !may_be_erased || is_owed) && last < Stage::Overwriting;
         let end = |text: &str| {
@@ -136,12 +184,20 @@ impl Kind for Release {
         if node.protected {
             return Err(Failure::skipped("it is protected"));
         }
+        if !last.has_begun() && view.is_too_late() {
+            return Err(Failure::skipped(
+                "the rollout was halted before this machine could begin",
+            ));
+        }
         // The record remembers the erasure, whatever becomes of this operation.
         if self.overwrites && !node.owes_strict_erasure() && last == Stage::Nothing {
             if let Request::Provision(verb, _) = request {
                 decide(node, Initiator::Program, Action::Provision(verb)).into_result()?;
             }
-            return Ok(Step::Send(Request::Protect(ProtectionKind::Erasure), last));
+            return Ok(Step::Send(
+                Request::Protect(ProtectionKind::Erasure),
+                Stage::Protected,
+            ));
         }
         Ok(Step::Send(request, next))
     }

@@ -9,9 +9,10 @@ mod pace;
 mod tests;
 
 use crate::backend::Backend;
-use crate::kind::Failure;
+use crate::kind::{Failure, Kind as _};
 use crate::kinds::baseline::Baseline;
 use crate::kinds::deploy::Deploy;
+use crate::kinds::release::{self, Release};
 use crate::retry;
 use crate::runner::{Origin, Runner};
 use baton_model::command::{Command, Reply};
@@ -141,6 +142,8 @@ impl Driver {
             let result = if let Some(wanted) = &settings.deployment {
                 let kind = Deploy::new(Arc::clone(wanted), runner.backend.provided(), false);
                 runner.run_stage(node, &kind, machine.stage).await
+            } else if settings.erases {
+                erase(&runner, &rollout, &machine).await
             } else {
                 let kind = Baseline {
                     rollout: &rollout,
@@ -159,6 +162,18 @@ impl Driver {
             }
         }
     }
+}
+
+/// Runs one stage of a machine in a rollout that erases.
+async fn erase(
+    runner: &Runner,
+    rollout: &Rollout,
+    machine: &Machine,
+) -> Result<Option<Stage>, Failure> {
+    let node = machine.selected.node;
+    let kind = Release::of_rollout(&*runner.record(node)?, rollout.created_at);
+    let next = runner.run_stage(node, &kind, release::Stage::of(machine.stage));
+    Ok(next.await?.as_ref().and_then(Release::stored))
 }
 
 /// The commands that start machines, by rollout, and the machines in progress.

@@ -39,7 +39,7 @@ pub(super) fn start(
             proven.insert(model);
         }
     }
-    let has_canary = settings.deployment.as_ref().is_none_or(|one| one.canary);
+    let has_canary = !settings.erases && settings.deployment.as_ref().is_none_or(|one| one.canary);
     let is_trial = has_canary && !left.is_subset(&proven);
     tried.extend(proven);
     let stages = rollouts

@@ -104,14 +104,17 @@ impl Entry<'_> {
                 self.corrections().hold = Some(hold);
             }
             CorrectionsCommand::EndHold => self.corrections().hold = None,
-            CorrectionsCommand::Resume(nodes) => self.decide_nodes(nodes, |entry, record| {
-                if let Some(held) = record.held.as_ref().filter(|_| record.can_resume()) {
-                    entry.queue_correction(record, held.expected, true);
-                    entry.end_possible_stop(record);
-                }
-            }),
+            CorrectionsCommand::Resume(nodes) => {
+                let done = Some("resumed the correction of the power state");
+                self.decide_nodes(nodes, done, |entry, record| {
+                    if let Some(held) = record.held.as_ref().filter(|_| record.can_resume()) {
+                        entry.queue_correction(record, held.expected, true);
+                        entry.end_possible_stop(record);
+                    }
+                });
+            }
             CorrectionsCommand::Accept(nodes) => {
-                self.decide_nodes(nodes, |entry, record| {
+                self.decide_nodes(nodes, Some("accepted the power state"), |entry, record| {
                     if entry.state.has(Feature::ComparisonStops) && record.held.is_some() {
                         record.is_stop_requested = record.power_state == Some(PowerState::Off);
                     }
@@ -120,13 +123,19 @@ impl Entry<'_> {
             }
             CorrectionsCommand::Rebooted(exempt) => {
                 self.corrections().last_reboot = self.position.serial();
-                self.decide_nodes(exempt, Self::end_possible_stop);
+                self.decide_nodes(exempt, None, Self::end_possible_stop);
             }
         }
         self.done()
     }
 
-    fn decide_nodes(&mut self, nodes: Vec<NodeId>, decide: impl Fn(&Self, &mut NodeRecord)) {
+    /// `done` says in the history what a user has decided.
+    fn decide_nodes(
+        &mut self,
+        nodes: Vec<NodeId>,
+        done: Option<&str>,
+        decide: impl Fn(&Self, &mut NodeRecord),
+    ) {
         let was_braked = self.state.is_braked();
         for node in nodes {
             let Ok(old) = self.record(node) else {
@@ -136,6 +145,9 @@ impl Entry<'_> {
             decide(self, &mut record);
             if record != old {
                 record.updated_at = Some(self.at);
+                if let Some(done) = done {
+                    self.write_decision(&record, done);
+                }
                 self.put(record);
             }
         }

@@ -10,6 +10,8 @@ use crate::json::Json;
 use crate::level::Feature;
 use crate::machine::FoundPort;
 use crate::node::edit::Refused;
+use crate::node::power::PowerCause;
+use crate::node::protection::ProtectionKind;
 use crate::node::record::NodeRecord;
 use crate::object::allocation::{self, Allocate};
 use crate::object::history_page::Header;
@@ -144,11 +146,23 @@ impl Entry<'_> {
             let row = history::note(new, host, self.at, self.next_serial(), &erasure.to_string());
             self.put_history(new.id, vec![row]);
         }
+        if self.state.has(Feature::DecisionHistory)
+            && let Some(reason) = new.replaced_maintenance(&old)
+        {
+            let text = format!("A new maintenance has replaced the one with this reason: {reason}");
+            let row = history::note(new, host, self.at, self.next_serial(), &text);
+            self.put_history(new.id, vec![row]);
+        }
         let (old, serial) = (&*old, self.next_serial());
         let mut rows = history::rows(old, new, host, summary, self.at, serial);
         if rows.is_empty() && self.state.has(Feature::MonitoringHistory) {
-            let enforced = history::held(old, new, host, self.at, serial)
-                .or_else(|| history::enforced(old, new, host, self.at, serial));
+            // These rows would soon displace all others.
+            let is_failed_repetition = self.state.has(Feature::QuietRepetitions)
+                && new.is_protected_by(ProtectionKind::EmergencyStop)
+                && new.power_source.map(|source| source.cause) == Some(PowerCause::Unmet);
+            let enforced = history::held(old, new, host, self.at, serial).or_else(|| {
+                history::enforced(old, new, host, self.at, serial).filter(|_| !is_failed_repetition)
+            });
             rows.extend(enforced.or_else(|| history::health(old, new, host, self.at, serial)));
             let serial = serial.saturating_add(rows.len() as u64);
             rows.extend(history::log_alarm(old, new, host, self.at, serial));
@@ -193,6 +207,23 @@ impl Entry<'_> {
             self.trim_history(action.node, true);
         }
         Ok(reply)
+    }
+
+    /// Adds to a node's history that the user of this entry has `done` something. An entry can have
+    /// more nodes than serials, so the rows of its nodes share one.
+    pub(super) fn write_decision(&mut self, node: &NodeRecord, done: &str) {
+        let user = self.user.clone();
+        let Some(user) = user.filter(|_| self.state.has(Feature::DecisionHistory)) else {
+            return;
+        };
+        let action = UserAction {
+            node: node.id,
+            event: format!("{user} {done}.").into(),
+            user,
+        };
+        let host = self.state.host_of(self.by);
+        self.put_object(action.row(node, &host, self.at, self.next_serial()));
+        self.trim_history(node.id, true);
     }
 
     pub(super) fn remember_removal(&mut self, node: &NodeRecord) {

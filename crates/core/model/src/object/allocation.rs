@@ -207,6 +207,15 @@ fn backfill(
     Ok(node)
 }
 
+impl NodeRecord {
+    /// Whether the node has an allocation that outlasts the running undeployment, because another
+    /// image follows. `apply` runs this code.
+    pub(crate) fn keeps_allocation(&self) -> bool {
+        let info = || self.driver_internal_info.to_map();
+        self.allocation_uuid.is_some() && info().contains_key(crate::disks::NEXT_IMAGE)
+    }
+}
+
 /// Whether an object is an allocation that has not failed.
 #[must_use]
 pub fn is_active(object: &Object) -> bool {

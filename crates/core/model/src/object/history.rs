@@ -9,6 +9,7 @@ use crate::json::Json;
 use crate::machine::Health;
 use crate::node::intent::IntentKind;
 use crate::node::power::show;
+use crate::node::protection::ProtectionKind;
 use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
 use crate::state::ClusterState;
@@ -92,6 +93,22 @@ pub(crate) fn page(rows: &[Arc<Object>; history_page::ROWS]) -> Object {
         work,
     };
     history_page::pack(&header, rows)
+}
+
+impl NodeRecord {
+    /// Returns the reason of a user's maintenance in the `old` record, if another maintenance has
+    /// replaced it in this one.
+    #[must_use]
+    pub fn replaced_maintenance(&self, old: &Self) -> Option<Box<str>> {
+        let reason_of = |node: &Self| {
+            let protections = node.protections();
+            let mut protections = protections.iter();
+            let found = protections.find(|found| found.kind == ProtectionKind::Maintenance);
+            found.map(|maintenance| maintenance.reason.clone())
+        };
+        let former = old.maintenance.then(|| reason_of(old))???;
+        (reason_of(self)?.as_ref() != Some(&former)).then_some(former)
+    }
 }
 
 impl UserAction {

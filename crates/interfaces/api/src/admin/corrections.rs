@@ -6,12 +6,14 @@
 //! accepts the machine's actual state. Separately, an operator can suspend the corrections of all
 //! nodes; that order is called a *hold*.
 
+use super::digest::{self, Confirmed};
 use super::error::AdminError;
 use super::fleet::selected;
 use super::trouble::held_for;
 use super::typed::{JsonBody, JsonReply, JsonResult};
 use super::{Admin, AdminState};
-use crate::cluster::scan;
+use crate::cluster::{attribution, scan};
+use crate::http::identity::Identity;
 use crate::http::out::time;
 use axum::extract::State;
 use baton_admin_types as wire;
@@ -20,6 +22,7 @@ use baton_model::corrections::{CorrectionsCommand, NODES_MAX};
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::machine::Call;
 use baton_model::node::held::{Held, HoldReason};
+use baton_model::node::power::show;
 use baton_model::node::protection::Fault;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::NodeRequest;
@@ -110,18 +113,33 @@ pub(super) async fn hold(
         reason: request.reason.into(),
         until: request.duration_s.map(until),
     };
-    propose(&admin, command).await?;
+    propose(&admin, None, command).await?;
     Ok(JsonReply::of(&wire::HoldResult {
         hold: hold_in_force(&admin),
     }))
 }
 
-async fn propose(admin: &Admin, command: CorrectionsCommand) -> Result<(), AdminError> {
+async fn propose(
+    admin: &Admin,
+    user: Option<&str>,
+    command: CorrectionsCommand,
+) -> Result<(), AdminError> {
     // The reply needs no check, because the Raft state machine never refuses a
     // `CorrectionsCommand`. It only skips the nodes to which the command does not apply.
-    let proposer = &admin.ports.proposer;
-    proposer.propose(Command::Corrections(command)).await?;
+    let command = attribution::command(&admin.ports.state, user, Command::Corrections(command));
+    admin.ports.proposer.propose(command).await?;
     Ok(())
+}
+
+/// Returns what a user confirms of a held node: the machine, and its expected power state.
+fn key_of_node(node: &NodeRecord) -> String {
+    let expected = node.held.as_ref().map(|held| held.expected);
+    format!("{} {}", node.id, show(expected))
+}
+
+fn key_of_hold(hold: &wire::Hold) -> String {
+    let since = hold.since.as_deref().unwrap_or_default();
+    format!("{since} {}", hold.reason)
 }
 
 fn is_unreachable(node: &NodeRecord) -> bool {
@@ -207,21 +225,30 @@ impl Decision {
     async fn run(
         self,
         admin: &Admin,
+        user: Option<&str>,
         body: &JsonBody<wire::DecisionRequest>,
     ) -> JsonResult<wire::DecisionResult> {
         let request = body.parse(r#"{} or {"select": "<selector>"}"#)?;
         admin.ports.proposer.barrier().await?;
         let is_selected = request.select.is_some();
         let select = request.select.as_deref().unwrap_or("*");
+        let confirmed = Confirmed::new(request.digest.as_deref())?;
+        let is_confirmed =
+            |node: &Arc<NodeRecord>| node.held.is_some() && confirmed.has(key_of_node(node));
+        let selection = || {
+            let (mut nodes, _) = selected(admin, select)?;
+            scan::blocking(|| nodes.retain(is_confirmed));
+            Ok::<_, AdminError>(nodes)
+        };
         let mut reachable = match self {
-            Self::Resume => reachable_again(admin, &selected(admin, select)?.0).await,
+            Self::Resume => reachable_again(admin, &selection()?).await,
             Self::Accept => BTreeSet::new(),
         };
         // The end of a power fault can start a machine, so a dry run only counts these nodes.
         if !request.dry_run {
             recover(admin, std::mem::take(&mut reachable)).await;
         }
-        let (nodes, _) = selected(admin, select)?;
+        let nodes = selection()?;
         let (mut taken, mut skipped) = (Vec::new(), Vec::new());
         scan::each(&nodes, |node| {
             let held = match self {
@@ -242,22 +269,26 @@ impl Decision {
             }
             true
         });
-        let ends_hold = self == Self::Resume && !is_selected && hold_in_force(admin).is_some();
+        let hold = hold_in_force(admin).as_ref().map(key_of_hold);
+        let hold = hold.filter(|key| self == Self::Resume && !is_selected && confirmed.has(key));
+        let ends_hold = hold.is_some();
         if !request.dry_run {
             if ends_hold {
-                propose(admin, CorrectionsCommand::EndHold).await?;
+                propose(admin, user, CorrectionsCommand::EndHold).await?;
             }
             for ids in scan::blocking(|| batches(&taken)) {
                 let command = match self {
                     Self::Resume => CorrectionsCommand::Resume(ids),
                     Self::Accept => CorrectionsCommand::Accept(ids),
                 };
-                propose(admin, command).await?;
+                propose(admin, user, command).await?;
             }
             admin.problems.clear().await;
         }
         Ok(scan::blocking(|| {
+            let keys = taken.iter().map(|node| key_of_node(node)).chain(hold);
             JsonReply::of(&wire::DecisionResult {
+                digest: request.dry_run.then(|| digest::of(keys)),
                 names: taken.iter().map(|node| node.label()).collect(),
                 skipped,
                 ends_hold,
@@ -290,17 +321,23 @@ fn batches(nodes: &[&Arc<NodeRecord>]) -> Vec<Vec<NodeId>> {
 /// `POST /admin/v1/corrections/resume`
 pub(super) async fn resume(
     State(admin): AdminState,
+    identity: Identity,
     body: JsonBody<wire::DecisionRequest>,
 ) -> JsonResult<wire::DecisionResult> {
-    Decision::Resume.run(&admin, &body).await
+    Decision::Resume
+        .run(&admin, identity.user().as_deref(), &body)
+        .await
 }
 
 /// `POST /admin/v1/corrections/accept`
 pub(super) async fn accept(
     State(admin): AdminState,
+    identity: Identity,
     body: JsonBody<wire::DecisionRequest>,
 ) -> JsonResult<wire::DecisionResult> {
-    Decision::Accept.run(&admin, &body).await
+    Decision::Accept
+        .run(&admin, identity.user().as_deref(), &body)
+        .await
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@ mod configuration;
 mod corrections;
 pub(crate) mod dashboard;
 mod details;
+mod digest;
 mod dry_run;
 mod enroll;
 mod error;
@@ -118,8 +119,22 @@ use tower::ServiceExt;
 /// a lock has only an id and a reason. Only a new rollout and a list of machines can be larger.
 const BODY_BYTES_MAX: usize = 64 << 10;
 
-/// The same for a bulk action or a list, whose selector can list the names of a whole fleet.
-const BULK_BYTES_MAX: usize = 1 << 20;
+/// The same for a request whose selector and digest can each list a whole fleet.
+const BULK_BYTES_MAX: usize = 2 << 20;
+
+/// Whether the request with this path can have [`BULK_BYTES_MAX`].
+fn takes_whole_fleet(path: &str) -> bool {
+    let path = path.strip_prefix("/admin/v1/").unwrap_or_default();
+    let others = [
+        "baselines",
+        "corrections/accept",
+        "corrections/resume",
+        "fleet",
+        "racks/assign",
+    ];
+    let action = path.strip_prefix("bulk/").unwrap_or_default();
+    others.contains(&path) || path.ends_with("/preview") || bulk_actions().contains(&action)
+}
 
 /// A stream ends within this time after its user has lost access.
 const GRANT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -403,8 +418,7 @@ impl AdminApi {
         let limit = match parts.uri.path() {
             _ if has_file => enroll::BODY_BYTES_MAX,
             rollouts::PATH => rollouts::create::BODY_BYTES_MAX,
-            "/admin/v1/fleet" | "/admin/v1/baselines" => BULK_BYTES_MAX,
-            _ if path.ends_with("/preview") || bulk::takes_many_names(path) => BULK_BYTES_MAX,
+            _ if takes_whole_fleet(path) => BULK_BYTES_MAX,
             _ => BODY_BYTES_MAX,
         };
         let (account, method) = (Account::Project(None), parts.method.clone());

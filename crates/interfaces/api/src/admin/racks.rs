@@ -1,5 +1,6 @@
 //! `/admin/v1/racks`: node counts and watts per rack, and the assignment of nodes to racks.
 
+use super::digest::Confirmed;
 use super::error::AdminError;
 use super::fleet::selected;
 use super::reported::Reported;
@@ -92,7 +93,8 @@ pub(super) async fn assign(
     // Selectors ignore case, so `R1` and `r1` must be one rack.
     let rack: Option<Box<str>> = request.rack.map(|name| name.to_lowercase().into());
     admin.ports.proposer.barrier().await?;
-    let (nodes, _) = selected(&admin, &request.select)?;
+    let (mut nodes, _) = selected(&admin, &request.select)?;
+    blocking(|| Confirmed::new(request.digest.as_deref())?.narrow(&mut nodes))?;
     let differing = nodes.iter().filter(|node| node.rack_name != rack);
     let differing: Vec<_> = blocking(|| differing.map(|node| node.id).collect());
     for part in differing.chunks(EDITS_AT_ONCE) {

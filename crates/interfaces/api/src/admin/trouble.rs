@@ -3,6 +3,7 @@
 
 use super::failed_stop;
 use super::reported::Reported;
+use baton_fleet::kinds::deploy::has_failed_reinstallation;
 use baton_model::ids::WallMs;
 use baton_model::machine::Health;
 use baton_model::node::held::{Held, HoldReason};
@@ -67,6 +68,8 @@ pub(super) enum NodeProblem<'a> {
     FailedIntact(&'static str),
     /// In this failed state, which can be that of a backup. The machine may be in use.
     FailedInUse(&'static str),
+    /// In `deploy failed`, with data that nobody has given up.
+    FailedReinstallation,
     NotVerified,
     Health(Health),
     /// Critical health that has begun together with that of other machines in the rack.
@@ -219,6 +222,8 @@ impl NodeProblem<'_> {
             || state == ProvisionState::DeployFailed && node.instance_uuid.is_some()
         {
             Some(Self::FailedInUse(state.as_str()))
+        } else if has_failed_reinstallation(node) {
+            Some(Self::FailedReinstallation)
         } else if state == ProvisionState::CleanFailed && node.has_intact_system {
             Some(Self::FailedIntact(state.as_str()))
         } else if state.is_failed() {
@@ -265,6 +270,7 @@ impl NodeProblem<'_> {
             Self::Failed(state) | Self::FailedIntact(state) | Self::FailedInUse(state) => {
                 state.to_owned()
             }
+            Self::FailedReinstallation => ProvisionState::DeployFailed.as_str().to_owned(),
             Self::NotVerified => "not manageable yet".to_owned(),
             Self::Log => "critical event in the log of the BMC".to_owned(),
             Self::Health(health) => format!("hardware health {}", health.as_str()),
@@ -296,6 +302,7 @@ impl NodeProblem<'_> {
             | Self::FailedIntact(state)
             | Self::FailedInUse(state)
             | Self::Boot(state) => format!("state={}", state.replace(' ', "-")),
+            Self::FailedReinstallation => "state=deploy-failed".to_owned(),
             Self::NotVerified => "state=enroll error!=".to_owned(),
             Self::Log => "event=critical".to_owned(),
             Self::RackHealth => Self::Health(Health::Critical).select(),
@@ -321,6 +328,7 @@ impl NodeProblem<'_> {
         let is = |state: ProvisionState| self == Self::Failed(state.as_str());
         match self {
             Self::Boot(_) => &["abort"],
+            Self::FailedReinstallation => &["deploy"],
             Self::SilentSystem => &["reboot"],
             Self::Health(_) => &["set-maintenance"],
             Self::RackHealth => &["soft-off", "emergency-off"],
@@ -407,6 +415,9 @@ impl NodeProblem<'_> {
             }
             Self::FailedIntact(_) => {
                 "The erasure had not begun. If the system is still needed, run `baton adopt NAME` and `baton power on NAME`. Otherwise correct the cause, and repeat the operation."
+            }
+            Self::FailedReinstallation => {
+                "Correct the cause, then run `baton deploy NAME --keep-data`, which keeps the data disks. `baton release` and `--overwrite` erase them."
             }
             Self::FailedInUse(_) => {
                 "The machine may be in use: it has an instance, or this state is from a backup. Check it first; `baton node NAME` shows what happened."

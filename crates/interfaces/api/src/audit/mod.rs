@@ -189,6 +189,10 @@ fn body(bytes: &[u8]) -> Value {
             *keys = MASK.into();
         }
     }
+    // It grows with the selection, and would displace the selector.
+    if let Some(fields) = value.as_object_mut() {
+        fields.remove("digest");
+    }
     let mut text = value.to_string();
     if let Some((at, _)) = text.char_indices().nth(BODY_CHARS_MAX) {
         text.truncate(at);

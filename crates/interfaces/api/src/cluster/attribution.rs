@@ -4,6 +4,7 @@
 use crate::http::identity::users::NAME_CHARS_MAX;
 use baton_model::authority::authors::is_internal;
 use baton_model::command::{Command, UserAction};
+use baton_model::corrections::CorrectionsCommand;
 use baton_model::ids::NodeId;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::protection::ProtectionKind as Kind;
@@ -54,6 +55,10 @@ fn describe(state: &StateView, command: &Command) -> Option<(NodeId, String)> {
         Command::NodeEdit(edit) => return Some((edit.node, describe_edits(&edit.edits)?)),
         Command::NodeDelete(delete) => return Some((delete.node, "deleted the node".to_owned())),
         Command::LockBreak(lock) => return Some((lock.node, "broke the lock".to_owned())),
+        // `apply` writes the rows, one for each node that the decision changes.
+        Command::Corrections(CorrectionsCommand::Resume(_) | CorrectionsCommand::Accept(_)) => {
+            return Some((NodeId::default(), String::new()));
+        }
         Command::Object(ObjectCommand::Create(object)) => ("created", &**object),
         Command::Object(ObjectCommand::Replace { object, .. }) => ("changed", &**object),
         Command::Object(ObjectCommand::Delete { kind, id }) => {

@@ -340,23 +340,6 @@ async fn a_limit_shortens_the_list_but_not_the_counts_or_the_digest() {
 }
 
 #[tokio::test]
-async fn an_action_takes_no_other_nodes_than_were_confirmed() {
-    let (world, _) = fleet().await;
-    let preview = get(&admin(&world), "/admin/v1/bulk/on?select=n*").await;
-    world.enroll("new").await;
-    let body = json!({"select": "n*", "digest": preview["digest"]});
-    assert_eq!(post(&world, "on", None, body).await.0, 409);
-    assert_eq!(
-        post(&world, "on", None, json!({"select": " "})).await.0,
-        400
-    );
-    assert_eq!(names(&world, "power=on").await, "");
-    let body = json!({"select": "n[1-9]", "digest": preview["digest"], "reason": "cables"});
-    assert_eq!(post(&world, "set-maintenance", None, body).await.0, 200);
-    assert_eq!(names(&world, "maintenance=no").await, "new");
-}
-
-#[tokio::test]
 async fn an_action_needs_the_credentials_that_a_single_request_needs() {
     let dir = tempfile::tempdir().expect("a directory");
     let file = users(dir.path(), "secret");
@@ -429,7 +412,7 @@ async fn racks_are_named_listed_and_selected() {
 /// `n1` to `n4` are held by the brake, which stops automatic power corrections when many machines
 /// change at once. `n4` also has a fault. `n5` is held because its power state differs from that in
 /// a restored backup.
-async fn held_fleet() -> World {
+pub(crate) async fn held_fleet() -> World {
     let (world, nodes) = fleet().await;
     for (number, node) in (1..=5).zip(nodes) {
         world.power(node, PowerState::Off);

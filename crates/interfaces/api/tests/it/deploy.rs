@@ -81,7 +81,7 @@ pub(crate) fn verbs(world: &World) -> Vec<Verb> {
     verbs.collect()
 }
 
-fn fail(world: &World, node: NodeId, verb: Verb) {
+pub(crate) fn fail(world: &World, node: NodeId, verb: Verb) {
     let steps = [verb, Verb::Fail].map(|verb| NodeChange::Provision { verb, target: None });
     world.cluster.act(node, steps.into());
 }

@@ -9,7 +9,7 @@ use std::borrow::Cow;
 /// Returns the node without the `instance_info` that an undeployment is going to clear.
 pub(super) fn without_ended_instance(node: &NodeRecord) -> Cow<'_, NodeRecord> {
     let mut node = Cow::Borrowed(node);
-    if node.has_instance() && node.provision_state != ProvisionState::DeployFailed {
+    if super::has_system(&node) && node.provision_state != ProvisionState::DeployFailed {
         node.to_mut().instance_info = Json::EMPTY.into();
     }
     node

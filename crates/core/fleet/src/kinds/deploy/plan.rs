@@ -123,7 +123,7 @@ impl Plan {
         node: &NodeRecord,
         wanted: &Deployment,
     ) -> Map<String, Value> {
-        let has_system = node.has_instance() || node.has_intact_system;
+        let has_system = super::has_system(node) || node.has_intact_system;
         if wanted.raid && self.disk_with_raid.is_some() || !has_system {
             let is_needed = has_system || !node.holders().is_empty();
             return Map::from_iter(is_needed.then(|| (NEXT_IMAGE.to_owned(), false.into())));

@@ -69,6 +69,7 @@ pub fn preview(
         machines,
         warnings: warnings.collect(),
         raid: with_raid,
+        left_out_by_image: None,
     }
 }
 

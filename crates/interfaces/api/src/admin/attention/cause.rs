@@ -108,6 +108,7 @@ impl Cause {
             | Node::Failed(_)
             | Node::FailedIntact(_)
             | Node::FailedInUse(_)
+            | Node::FailedReinstallation
             | Node::NotVerified => Self::FailedOperation,
             Node::Health(_) => Self::Health,
             Node::RackHealth => Self::RackHealth,

@@ -1,12 +1,13 @@
 //! Checks the request for a deployment. No machine is touched before the image is verified.
 
-use super::blocking;
 use super::conductor_hosts::spare_by_cards;
 use super::survey::ask;
+use super::{Plan, blocking};
 use crate::admin::caller::Caller;
 use crate::admin::error::AdminError;
 use crate::admin::rollouts::create;
 use crate::admin::typed::{JsonBody, JsonReply, JsonResult};
+use axum::http::StatusCode;
 use baton_admin_types::{BulkQuery, BulkRequest, UserData, UserDataWarnings};
 use baton_fleet::backend::Backend as _;
 use baton_fleet::bulk::{AT_ONCE_MAX, Operation};
@@ -19,8 +20,8 @@ use baton_model::machine::{BmcModel, Call, CallResponse};
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::provision::{ImageCheck, Targets};
-use baton_model::precondition::Confirmation;
 use baton_model::rollout::{Deployment, Selected, Settings};
+use baton_model::state::ClusterState;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -29,12 +30,8 @@ const PROVISION: &str = "baremetal:node:set_provision_state";
 const NEEDS_PXE_SERVER: &str =
     "warning: unless your own PXE server boots it, correct its deploy_kernel and deploy_ramdisk";
 
-/// A rollout acts as an administrator, whom the last of these identifies.
-const OF_ROLLOUT: [&str; 3] = [
-    PROVISION,
-    "baremetal:node:update_instance_info",
-    "baremetal:node:delete",
-];
+/// The size of a deployment's image, keys and user data, which each of its nodes stores.
+const REQUEST_BYTES_MAX: usize = 64 << 10;
 
 /// `POST /admin/v1/bulk/deploy/user-data`
 pub(in crate::admin) async fn check_user_data(
@@ -53,7 +50,8 @@ pub(super) struct Checked {
     images: Arc<dyn ImageCheck>,
     /// A node that has the image.
     sample: Box<NodeRecord>,
-    nodes: Vec<Arc<NodeRecord>>,
+    /// The selected nodes, after those that an earlier run has left in progress.
+    pub(super) nodes: Vec<Arc<NodeRecord>>,
     select: Box<str>,
     at_once: usize,
     rollout: Option<Settings>,
@@ -68,20 +66,39 @@ pub(super) enum Prepared {
 }
 
 impl Checked {
+    /// Returns `None` if earlier runs have finished all machines.
     pub(super) fn new(
         caller: &Caller,
-        nodes: &[Arc<NodeRecord>],
-        confirmation: Confirmation,
+        records: &ClusterState,
+        plan: &Plan,
         bulk: &BulkRequest,
         query: &BulkQuery,
-    ) -> Result<Self, AdminError> {
+    ) -> Result<Option<Self>, AdminError> {
         let admin = &caller.admin;
         let missing = r#"Send "deploy": {"image": "<URL>", "ssh_keys": ["<key>"]}."#;
         let request = bulk
             .deploy
             .as_ref()
             .ok_or_else(|| AdminError::bad(missing))?;
-        let wanted = deploy::parse(request).map_err(AdminError::bad)?;
+        if serde_json::to_vec(request).is_ok_and(|json| json.len() > REQUEST_BYTES_MAX) {
+            let text = format!("`deploy` has more than {} KiB.", REQUEST_BYTES_MAX >> 10);
+            return Err(AdminError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+        }
+        let mut wanted = deploy::parse(request).map_err(AdminError::bad)?;
+        wanted.allocations =
+            deploy::allocations(records, &plan.nodes, &bulk.select, wanted.overwrite);
+        let kind = Deploy::new(Arc::new(wanted.clone()), caller.provided(), false);
+        let awaited = plan
+            .left_out
+            .iter()
+            .filter(|node| kind.is_in_progress(node));
+        wanted.awaited = awaited.clone().map(|node| node.id).collect();
+        let mut nodes = Vec::from_iter(awaited.chain(&plan.nodes).cloned());
+        if nodes.is_empty() && !plan.left_out.is_empty() {
+            return Ok(None);
+        } else if !wanted.overwrite {
+            nodes.sort_by_cached_key(|node| !kind.is_in_progress(node));
+        }
         let unable = "This conductor does not deploy: run `baton setup`, or set `[deploy] listen`.";
         let images = admin
             .ports
@@ -98,40 +115,30 @@ impl Checked {
         sample.instance_info = Json::from_map(&deploy::instance_info(&wanted)).into();
         let at_once = bulk.at_once.clamp(1, AT_ONCE_MAX);
         let widens = query.widen && !wanted.overwrite && !request.canary && !request.dry_run;
-        let widened = widens.then(|| site_limit(caller, nodes).max(at_once));
+        let widened = widens.then(|| site_limit(caller, &nodes).max(at_once));
         let mut rollout = None;
         if request.detach {
-            create::check_count(nodes.len())?;
-            for action in OF_ROLLOUT {
-                nodes
-                    .iter()
-                    .try_for_each(|node| caller.check(action, node))?;
+            let mut settings = create::settings(caller, &nodes, plan.confirmed, bulk)?;
+            if let Some(widened) = widened {
+                settings.widened = widened;
+                settings.per_rack = AT_ONCE_MAX;
             }
-            let settings = Settings {
-                at_once,
-                per_rack: widened.map_or(at_once, |_| AT_ONCE_MAX),
-                widened: widened.unwrap_or_default(),
-                failures: bulk.failures,
-                user: caller.login(),
-                confirmation,
-                ..Settings::default()
-            };
             rollout = (!request.dry_run).then_some(settings);
         } else if request.canary {
             return Err(AdminError::bad("`canary` needs `detach`."));
         }
-        Ok(Self {
+        Ok(Some(Self {
             wanted,
             is_dry_run: request.dry_run,
             reports_image: query.progress,
             images,
             sample: Box::new(sample),
-            nodes: nodes.to_vec(),
+            nodes,
             select: bulk.select.as_str().into(),
             at_once,
             rollout,
             widened,
-        })
+        }))
     }
 
     fn nodes_with(&self, is_wanted: impl Fn(&NodeRecord) -> bool) -> Vec<Arc<NodeRecord>> {

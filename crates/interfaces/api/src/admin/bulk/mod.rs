@@ -6,14 +6,17 @@
 
 mod conductor_hosts;
 pub(super) mod deploy;
-mod erasures;
+mod earlier_run;
+pub(super) mod erasures;
 pub(super) mod passwords;
 mod survey;
 mod without_majority;
 
 use super::caller::Caller;
+use super::digest::{self, Confirmed};
 use super::error::AdminError;
 use super::fleet::selected_in;
+use super::rollouts::create;
 use super::{Admin, AdminState, operations};
 use crate::admin::typed::{JsonBody, JsonReply, JsonResult, Lines};
 use crate::cluster::scan::blocking;
@@ -33,9 +36,7 @@ use baton_model::node::record::NodeRecord;
 use baton_model::precondition::Confirmation;
 use baton_model::state::ClusterState;
 use conductor_hosts::{spare_by_cards, spare_by_ports};
-use data_encoding::HEXLOWER;
 use deploy::{Checked, Prepared};
-use sha2::{Digest as _, Sha256};
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -73,18 +74,13 @@ fn parse(word: &str) -> Result<Action, AdminError> {
     })
 }
 
-/// Whether this is the path of a bulk action that takes the names of a whole fleet. A deployment
-/// does not, because the size of its request also limits its user data.
-pub(super) fn takes_many_names(path: &str) -> bool {
-    let word = path.strip_prefix("/admin/v1/bulk/");
-    word.is_some_and(|word| parse(word).is_ok_and(|action| action != Action::Deploy))
-}
-
 /// The nodes that an action affects, sorted by name.
 struct Plan {
     nodes: Vec<Arc<NodeRecord>>,
     /// Nodes that are left out.
     skipped: usize,
+    /// For a deployment, see [`earlier_run::left_out`].
+    left_out: Vec<Arc<NodeRecord>>,
     warning: Option<String>,
     confirmed: Confirmation,
     /// See [`kinds::is_mixed_list`].
@@ -132,22 +128,18 @@ impl Plan {
             warnings.extend(spare_by_ports(admin, records, select, &mut nodes));
             warning = (!warnings.is_empty()).then(|| warnings.join("; "));
         }
+        let left_out = match action {
+            Action::Deploy => earlier_run::left_out(admin, identity, records, select)?,
+            _ => Vec::new(),
+        };
         Ok(Self {
+            left_out,
             skipped: all - nodes.len(),
             confirmed: records.confirm(nodes.iter().map(Arc::as_ref), admin.ports.env.clock.wall()),
             nodes,
             warning,
             is_mixed_list,
         })
-    }
-
-    /// Returns a hash of the set of nodes.
-    fn digest(&self) -> String {
-        let mut hash = Sha256::new();
-        for node in &self.nodes {
-            hash.update(node.id.0.as_bytes());
-        }
-        HEXLOWER.encode(&hash.finalize())
     }
 }
 
@@ -200,9 +192,9 @@ fn describe(
     )?;
     let limit = query.limit.unwrap_or(usize::MAX);
     let listed = plan.nodes.iter().take(limit);
-    let is_active: fn(&NodeRecord) -> bool = match action {
-        Action::Deploy => NodeRecord::has_instance,
-        _ => |node| node.provision_state == ProvisionState::Active,
+    let is_active = |node: &&Arc<NodeRecord>| match action {
+        Action::Deploy => kinds::deploy::is_in_use(node, &query.select),
+        _ => node.provision_state == ProvisionState::Active,
     };
     let is_on: fn(&NodeRecord) -> bool = match action {
         // With fast track, each enrolled machine runs the deploy agent, which is no sign of use.
@@ -216,23 +208,25 @@ fn describe(
     Ok(JsonReply::of(&BulkPreview {
         names: listed.map(|node| node.label()).collect(),
         matching: plan.nodes.len(),
-        active: count(is_active),
+        active: plan.nodes.iter().filter(is_active).count(),
         powered_on: count(is_on),
         protected: count(|node| node.protected),
         in_maintenance: count(|node| node.maintenance),
         locked: count(NodeRecord::is_locked),
         skipped: plan.skipped,
-        digest: plan.digest(),
+        digest: digest::of_nodes(&plan.nodes),
         deploy: (action == Action::Deploy).then(|| {
             let conductors = ConductorHosts::of(&admin.ports.cluster.report());
-            kinds::deploy::preview(
+            let mut preview = kinds::deploy::preview(
                 records,
                 &conductors,
                 &plan.nodes,
                 limit.min(PLANS_MAX),
                 provided,
                 query.keep_data,
-            )
+            );
+            preview.left_out_by_image = Some(plan.left_out.len());
+            preview
         }),
         effects: action.effects(
             records,
@@ -304,14 +298,7 @@ pub(super) async fn run(
             request.skip_protected,
         )
     })?;
-    if request
-        .digest
-        .as_ref()
-        .is_some_and(|digest| *digest != blocking(|| plan.digest()))
-    {
-        let text = "The selector matches other nodes than in the preview; nothing was changed.";
-        return Err(AdminError::conflict(text));
-    }
+    blocking(|| Confirmed::new(request.digest.as_deref())?.narrow(&mut plan.nodes))?;
     plan.confirmed = plan.confirmed.with_preview(request.as_of);
     action
         .check(&request, plan.nodes.len())
@@ -322,9 +309,14 @@ pub(super) async fn run(
         _ if request.dry_run => Limits::NONE,
         _ => Limits::new(request.at_once, request.failures),
     };
-    let checked = (action == Action::Deploy)
-        .then(|| blocking(|| Checked::new(&caller, &plan.nodes, plan.confirmed, &request, &query)));
-    let checked = checked.transpose()?;
+    let check = || Checked::new(&caller, &records, &plan, &request, &query);
+    let checked = (action == Action::Deploy).then(|| blocking(check));
+    let checked = checked.transpose()?.flatten();
+    if let Some(checked) = &checked {
+        plan.nodes.clone_from(&checked.nodes);
+    }
+    let check = || create::settings(&caller, &plan.nodes, plan.confirmed, &request);
+    let rollout = request.detach.then(|| blocking(check)).transpose()?;
     let items = blocking(|| {
         plan.nodes
             .iter()
@@ -336,7 +328,7 @@ pub(super) async fn run(
     if matches!(action, Action::Release | Action::Erase) {
         let (state, before) = (admin.ports.state.clone(), plan.nodes.clone());
         operation.complete_summary(move |summary| {
-            summary.erasures = erasures::since(&state.copy(), &before);
+            summary.erasures = erasures::after(&state.copy(), &before);
         });
     }
     let ids = plan.nodes.iter().map(|node| node.id);
@@ -351,9 +343,13 @@ pub(super) async fn run(
             }
         } else if action.impact() == Impact::Erases {
             match spare_by_cards(&admin, &request.select, &plan.nodes, &operation).await {
-                Ok(remaining) => operation.keep(remaining.iter().map(|node| node.id)),
+                Ok(remaining) => plan.nodes = remaining,
                 Err(error) => return operation.fail(&error.into()),
             }
+            operation.keep(plan.nodes.iter().map(|node| node.id));
+        }
+        if let Some(settings) = rollout {
+            return erasures::detach(&admin, settings, &plan.nodes, operation).await;
         }
         let (admin, arguments) = (
             &*admin,

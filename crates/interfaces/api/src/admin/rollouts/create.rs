@@ -2,6 +2,7 @@
 //! the rollout.
 
 use super::summary;
+use crate::admin::caller::Caller;
 use crate::admin::error::AdminError;
 use crate::admin::fleet::StringTable;
 use crate::admin::typed::{JsonBody, JsonReply, JsonResult};
@@ -18,6 +19,7 @@ use baton_model::machine::BmcModel;
 use baton_model::node::provision::ProvisionState::{Active, Available, Manageable};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::{Kind, runbook};
+use baton_model::precondition::Confirmation;
 use baton_model::rollout::{MACHINES_MAX, Rollout, RolloutCommand, Selected, Settings};
 use serde::Deserialize;
 use serde_json::Value;
@@ -29,6 +31,13 @@ pub(in crate::admin) const BODY_BYTES_MAX: usize = 8 << 20;
 
 /// The default of `at_once` and `per_rack`: an eighth of a full rack.
 const LIMIT_DEFAULT: usize = 5;
+
+/// A rollout acts as an administrator, whom the last of these identifies.
+const ACTIONS_OF_ROLLOUT: [&str; 3] = [
+    "baremetal:node:set_provision_state",
+    "baremetal:node:update_instance_info",
+    "baremetal:node:delete",
+];
 
 /// The part of a stored inventory that names the model. An inventory is large, and the rest of it
 /// is skipped without building a tree.
@@ -129,11 +138,36 @@ pub(in crate::admin) async fn run(
             .confirm(nodes.iter().map(Arc::as_ref), admin.ports.env.clock.wall())
             .with_preview(request.as_of),
         deployment: None,
+        erases: false,
     };
     Ok(JsonReply::of(&store(&admin, settings, machines).await?))
 }
 
-pub(in crate::admin) fn check_count(count: usize) -> Result<(), AdminError> {
+/// Checks that a caller may store a bulk action on these nodes as a rollout, and returns its pace.
+pub(in crate::admin) fn settings(
+    caller: &Caller,
+    nodes: &[Arc<NodeRecord>],
+    confirmation: Confirmation,
+    request: &wire::BulkRequest,
+) -> Result<Settings, AdminError> {
+    check_count(nodes.len())?;
+    for action in ACTIONS_OF_ROLLOUT {
+        nodes
+            .iter()
+            .try_for_each(|node| caller.check(action, node))?;
+    }
+    let at_once = request.at_once.clamp(1, AT_ONCE_MAX);
+    Ok(Settings {
+        at_once,
+        per_rack: at_once,
+        failures: request.failures,
+        user: caller.login(),
+        confirmation,
+        ..Settings::default()
+    })
+}
+
+fn check_count(count: usize) -> Result<(), AdminError> {
     if !(1..=MACHINES_MAX).contains(&count) {
         let text = format!("A rollout has 1 to {MACHINES_MAX} nodes, not {count}.");
         return Err(AdminError::bad(text));

@@ -2,9 +2,11 @@
 
 pub(super) mod create;
 
+use super::bulk::erasures;
 use super::error::AdminError;
 use super::{Admin, AdminState};
 use crate::admin::typed::{JsonReply, JsonResult};
+use crate::cluster::scan::blocking;
 use crate::http::error::ApiError;
 use crate::http::out::time;
 use axum::extract::{Path, Query, State};
@@ -28,6 +30,7 @@ fn summary(rollouts: &Rollouts, rollout: &Rollout) -> wire::Rollout {
     wire::Rollout {
         id: rollout.id,
         runbook: settings.runbook.clone(),
+        erases: settings.erases,
         image: info["image_source"].as_str().map(Into::into),
         deployment: deployment.map(|wanted| wire::RolloutDeployment {
             overwrite: wanted.overwrite,
@@ -75,6 +78,12 @@ impl Admin {
         let nodes = state.rollouts().machines(id).map(|one| one.selected.node);
         let during = rollout.created_at..=rollout.updated_at;
         Some(self.stage_times.summary(&nodes.collect(), during))
+    }
+
+    fn erasures_of(&self, id: u32) -> Option<Vec<wire::Erasure>> {
+        let state = self.ports.state.copy();
+        let rollout = state.rollouts().get(id)?;
+        Some(blocking(|| erasures::of_rollout(&state, rollout)))
     }
 
     /// Pauses the running rollouts of a user, and returns their ids.
@@ -147,7 +156,11 @@ pub(super) async fn show(
     let machines = machines.into_iter().map(row).collect();
     let has_times = rollout.image.is_some() && rollout.running == 0;
     let stages = has_times.then(|| admin.stage_times_of(rollout.id));
+    let is_brief = matches!(query.machines, Some(ListedMachines::None));
+    let has_records = rollout.erases && rollout.running == 0 && !is_brief;
+    let erasures = has_records.then(|| admin.erasures_of(rollout.id));
     Ok(JsonReply::of(&RolloutDetail {
+        erasures: erasures.flatten().unwrap_or_default(),
         rollout,
         machines,
         stages: stages.flatten().unwrap_or_default(),
