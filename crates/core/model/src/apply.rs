@@ -313,6 +313,9 @@ impl Entry<'_> {
         if self.state.has(Feature::FormerProjectCleanUp) {
             self.forget_former_project(&record);
         }
+        if self.state.has(Feature::DecisionHistory) {
+            self.write_replaced_maintenance(&record);
+        }
         record.updated_at = Some(self.at);
         Ok(self.put(record))
     }

@@ -145,6 +145,14 @@ pub struct Settings {
     pub erases: bool,
 }
 
+impl Settings {
+    /// Whether the rollout neither deploys nor erases.
+    #[must_use]
+    pub const fn runs_baseline(&self) -> bool {
+        self.deployment.is_none() && !self.erases
+    }
+}
+
 /// A machine as it was when the operator confirmed the rollout.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Selected {

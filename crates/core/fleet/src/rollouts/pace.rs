@@ -39,7 +39,8 @@ pub(super) fn start(
             proven.insert(model);
         }
     }
-    let has_canary = !settings.erases && settings.deployment.as_ref().is_none_or(|one| one.canary);
+    let deployment = settings.deployment.as_ref();
+    let has_canary = settings.runs_baseline() || deployment.is_some_and(|wanted| wanted.canary);
     let is_trial = has_canary && !left.is_subset(&proven);
     tried.extend(proven);
     let stages = rollouts

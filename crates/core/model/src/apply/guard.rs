@@ -47,7 +47,7 @@ impl Entry<'_> {
             let found = rollouts.get(id.rollout).zip(machine);
             let (rollout, machine) =
                 found.ok_or_else(|| conflict("The rollout no longer needs this request."))?;
-            if rollout.settings.deployment.is_none() {
+            if rollout.settings.runs_baseline() {
                 self.state
                     .check_baseline(rollout, machine, node)
                     .map_err(conflict)?;

@@ -146,13 +146,6 @@ impl Entry<'_> {
             let row = history::note(new, host, self.at, self.next_serial(), &erasure.to_string());
             self.put_history(new.id, vec![row]);
         }
-        if self.state.has(Feature::DecisionHistory)
-            && let Some(reason) = new.replaced_maintenance(&old)
-        {
-            let text = format!("A new maintenance has replaced the one with this reason: {reason}");
-            let row = history::note(new, host, self.at, self.next_serial(), &text);
-            self.put_history(new.id, vec![row]);
-        }
         let (old, serial) = (&*old, self.next_serial());
         let mut rows = history::rows(old, new, host, summary, self.at, serial);
         if rows.is_empty() && self.state.has(Feature::MonitoringHistory) {
@@ -207,6 +200,17 @@ impl Entry<'_> {
             self.trim_history(action.node, true);
         }
         Ok(reply)
+    }
+
+    /// Keeps the reason of a maintenance in the history, if an edit to `new` has replaced it.
+    pub(super) fn write_replaced_maintenance(&mut self, new: &NodeRecord) {
+        let old = self.state.node(new.id);
+        if let Some(reason) = old.and_then(|old| new.replaced_maintenance(old)) {
+            let text = format!("A new maintenance has replaced the one with this reason: {reason}");
+            let host = self.state.host_of(self.by);
+            let row = history::note(new, &host, self.at, self.next_serial(), &text);
+            self.put_history(new.id, vec![row]);
+        }
     }
 
     /// Adds to a node's history that the user of this entry has `done` something. An entry can have

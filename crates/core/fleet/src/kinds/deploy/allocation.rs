@@ -55,9 +55,7 @@ pub fn allocations(
 /// Names the allocation of a node, for a preview.
 pub(super) fn describe(state: &ClusterState, node: &NodeRecord) -> Option<String> {
     let id = node.allocation_uuid?;
-    let allocation = state.objects().get(Kind::Allocation, id)?;
-    let name = allocation.fields().remove("name");
-    let name = name.as_ref().and_then(|name| name.as_str());
+    let name = state.objects().get(Kind::Allocation, id)?.name.as_deref();
     let name = name.map_or_else(|| id.to_string(), str::to_owned);
     Some(format!("it belongs to the allocation {name}; "))
 }
