@@ -66,6 +66,8 @@ pub enum Action {
     Release,
     /// `baton release --erase`
     Erase,
+    /// The same as a rollout.
+    DetachedErase,
     /// `baton rescue`
     Rescue,
     /// The end of a rescue.
@@ -88,7 +90,10 @@ impl Action {
     /// Whether the cluster runs it, and not the conductor that has its client.
     #[must_use]
     pub const fn is_rollout(self) -> bool {
-        matches!(self, Self::DetachedDeploy | Self::Baseline)
+        matches!(
+            self,
+            Self::DetachedDeploy | Self::DetachedErase | Self::Baseline
+        )
     }
 
     /// Returns what the manual says that it does.
@@ -103,7 +108,7 @@ impl Action {
             Self::Unfence => Request::Unfence,
             Self::SetMaintenance => Request::Protect(Promised::Maintenance),
             Self::EndMaintenance => Request::EndMaintenance,
-            Self::Erase => Request::Protect(Promised::Erasure),
+            Self::Erase | Self::DetachedErase => Request::Protect(Promised::Erasure),
             Self::Deploy | Self::DetachedDeploy | Self::Release => Request::Operation {
                 gives_up_system: true,
             },
@@ -180,7 +185,10 @@ impl Action {
             Self::EndMaintenance => "bulk/end-maintenance",
             Self::Sync => "bulk/sync",
             Self::Release => "bulk/release",
-            Self::Erase => "bulk/erase",
+            Self::Erase | Self::DetachedErase => {
+                body["detach"] = self.is_rollout().into();
+                "bulk/erase"
+            }
             Self::Retire => "bulk/retire",
             Self::Unretire => "bulk/unretire",
             Self::Unrescue => "bulk/unrescue",
@@ -221,6 +229,21 @@ impl Action {
         (path, body)
     }
 
+    /// Whether the machine is as the action wants it, after any number of runs.
+    #[must_use]
+    pub fn is_finished(self, machine: &FlowMachine) -> bool {
+        let runs_in = |state| machine.node().provision_state == state && machine.hardware().is_on();
+        match self {
+            Self::Deploy | Self::DetachedDeploy => {
+                machine.writes_of(IMAGE).count() > 0 && runs_in(State::Active)
+            }
+            Self::Rescue => runs_in(State::Rescue),
+            Self::Unrescue => runs_in(State::Active),
+            Self::Enroll => machine.has_sent_inventory,
+            _ => self.has_effect(machine, 0, true),
+        }
+    }
+
     /// Whether the action, requested at the time `since`, has had its effect exactly once.
     #[must_use]
     pub fn has_effect(self, machine: &FlowMachine, since: u64, has_node: bool) -> bool {
@@ -242,7 +265,7 @@ impl Action {
             Self::Deploy | Self::DetachedDeploy => {
                 machine.writes_of(IMAGE).count() == 1 && node.provision_state == State::Active
             }
-            Self::Release | Self::Erase => {
+            Self::Release | Self::Erase | Self::DetachedErase => {
                 let is_erasure = |event: &Event| matches!(event, Event::Step(step) if step.contains("erase_devices"));
                 machine.events.iter().any(|one| is_erasure(&one.event))
                     && node.provision_state == State::Available

@@ -16,6 +16,8 @@
 //!
 //! A `*` means that baton has refused the interference, such as breaking a lock that nobody holds.
 
+mod second_run;
+
 use baton_chaos_tests::invariants::{self, Violation};
 use baton_chaos_tests::operations::{self, Action, Attempt, Interference, Operation, TENANT_IMAGE};
 use baton_chaos_tests::plant::Plant;
@@ -65,6 +67,7 @@ table! {
     baseline        "baseline"    Baseline       "done/done  late/skip  late/skip   late/skip   done*/skip  done*/skip  late/done*   done/done      done/done"
     release         "release"     Release        "done/done  fail/skip  done*/skip  fail/skip   done*/skip  done*/done* fail/done*   (done)/(skip)  (done)/(skip)"
     erase           "release"     Erase          "done/done  fail/skip  done*/skip  fail/skip   done*/skip  done*/skip  fail/done*   (done)/(skip)  (fail)/(skip)"
+    detached_erase  "release"     DetachedErase  "done/done  fail/skip  done*/skip  fail/skip   done*/skip  done*/skip  fail/done*   done/done      done/done"
     rescue          "rescue"      Rescue         "done/done  fail/skip  done*/skip  late/skip   done*/skip  done*/done* fail/done*   (done)/(skip)  (done)/(skip)"
     unrescue        "rescue"      Unrescue       "done/done  skip/skip  done*/skip  skip/skip   done*/skip  done*/done* skip/done*   (done)/(skip)  (done)/(skip)"
     edit            "edit"        Edit           "done/done  done/done  done/done   done/done   done/done   skip/skip   done*/done*  (skip)/(skip)  (skip)/(skip)"
@@ -148,9 +151,14 @@ impl Cell {
             // Further requests follow the cleaning of the first machine.
             (_, Action::Deploy | Action::DetachedDeploy) => [Manageable, Available],
             (_, Action::Release | Action::Rescue | Action::Unrescue) => [Active, Active],
-            (_, Action::Baseline | Action::Erase | Action::Retire | Action::Remove) => {
-                [Available, Available]
-            }
+            (
+                _,
+                Action::Baseline
+                | Action::Erase
+                | Action::DetachedErase
+                | Action::Retire
+                | Action::Remove,
+            ) => [Available, Available],
             _ => [Manageable, Manageable],
         };
         let operation = Operation::new(world, action, &states).expect("new machines");
@@ -186,6 +194,7 @@ impl Cell {
             | Action::Baseline
             | Action::Release
             | Action::Erase
+            | Action::DetachedErase
             | Action::Rescue => fleet.with(nodes[0].id, |one| one.starts().count() > 0),
             Action::Emergency | Action::Lockout | Action::Fence | Action::Enroll => {
                 is_locked(0) && is_locked(1)
