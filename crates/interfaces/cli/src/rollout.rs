@@ -1,6 +1,6 @@
-//! `baton rollout`: shows, follows, pauses, resumes and cancels rollouts. A rollout runs a baseline,
-//! a deployment or an erasure on many machines, in the cluster. The command also lists and cancels
-//! the operations that conductors run for other commands.
+//! `baton rollout`: shows, follows, pauses, resumes and cancels rollouts. A rollout runs a
+//! baseline, a deployment or an erasure on many machines, in the cluster. The command also lists
+//! and cancels the operations that conductors run for other commands.
 
 use super::args::{AdminArgs, FormatArgs, Output, ReportArgs};
 use super::batch::{Outcome, describe_erasure};

@@ -24,8 +24,9 @@ const BOOT: &str = "agent_boot";
 /// in Ironic, in `instance_info`.
 pub const HASHED_PASSWORD: &str = "hashed_rescue_password";
 
-/// The argument with which an enrollment has the machine switched off after its inspection, whatever
-/// the result and the configuration. It stays in `driver_internal_info` until the next inspection.
+/// The argument with which an enrollment has the machine switched off after its inspection,
+/// whatever the result and the configuration. It stays in `driver_internal_info` until the next
+/// inspection.
 pub const ENDS_OFF: &str = "inspection_ends_off";
 
 /// Whether the node is in an inspection with [`ENDS_OFF`], or that inspection has failed.
