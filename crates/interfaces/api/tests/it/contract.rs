@@ -198,10 +198,15 @@ async fn the_admin_api_keeps_its_requests_and_fields() {
     let text = include_str!("../../../../../tests/contract/admin-api.txt");
     let mut known = BTreeSet::new();
     for line in text.lines().filter(|line| line.contains(" {")) {
-        // These requests refuse a sample for its values: it has no node, or no file of passwords.
-        let has_useless_sample = ["/rollouts {", "/passwords/preview {\"action\":\"set\""]
-            .iter()
-            .any(|request| line.contains(request));
+        // These requests refuse a sample for its values: it has no node, no file of passwords, or
+        // no path of a field.
+        let has_useless_sample = [
+            "/rollouts {",
+            "/passwords/preview {\"action\":\"set\"",
+            "/fleet {\"fields\"",
+        ]
+        .iter()
+        .any(|request| line.contains(request));
         if is_known(&api, line).await || has_useless_sample && today.contains(line) {
             known.insert(line);
         }
