@@ -15,7 +15,7 @@ const IN_PROGRESS_MS: u64 = 60_000;
 pub(super) fn since(node: &NodeRecord, is_bmc_silent: bool, now: WallMs) -> Option<WallMs> {
     let is_wanted_off = match must_be_off(node) {
         MustBeOff::No => false,
-        // A power fault suspends the commands, but nobody attends to the machine.
+        // The hold of a node with a power fault suspends the stop, but no operator attends to it.
         MustBeOff::Suspended => node.fault == Some(Fault::Power),
         MustBeOff::Stopped | MustBeOff::Barred => true,
     };
