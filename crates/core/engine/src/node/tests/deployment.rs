@@ -770,6 +770,35 @@ fn a_step_that_fails_in_the_machine_says_why() {
 }
 
 #[test]
+fn the_former_image_is_on_the_disk_until_the_agent_may_have_written() {
+    let run = |world: &mut World, verb| {
+        assert_eq!(world.verb(verb, json!({})), Ok(NodeResponse::Accepted));
+        world.advance(Duration::from_secs(90));
+        if world.state() == ProvisionState::WaitCallBack {
+            world.send_heartbeat();
+            world.advance(STEP + Duration::from_secs(15));
+        }
+        world.record().image_on_disk().remove("image_source")
+    };
+    let mut world = World::deployable(|_| {});
+    let former = run(&mut world, Verb::Deploy);
+    assert!(former.is_some());
+    let mut info = world.record().instance_info.summary_map();
+    info.insert("image_source".into(), json!("file:///b.raw"));
+    world.edit(NodeEdit::InstanceInfo(object(info.into())));
+    for (failure, expected) in [
+        (Some("prepare"), former.clone()),
+        (Some("ramdisk"), former),
+        (Some("write_image"), None),
+        (Some("prepare"), None),
+        (None, Some(json!("file:///b.raw"))),
+    ] {
+        world.agent.fails = failure;
+        assert_eq!(run(&mut world, Verb::Rebuild), expected, "{failure:?}");
+    }
+}
+
+#[test]
 fn inspection_by_the_agent_stores_the_inventory_and_powers_off() {
     for is_taken_over in [false, true] {
         let mut world = World::deployable(|node| {
