@@ -8,6 +8,8 @@ use baton_flows::sequences::{Defaults, Event, Search};
 use baton_model::node::power::PowerRequest;
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::{ProvisionState, Verb};
+use baton_model::settings::NodeSettings;
+use std::sync::Arc;
 use std::time::Duration;
 
 #[test]
@@ -193,13 +195,54 @@ fn an_emergency_stop_is_kept_while_a_deployment_is_suspended() {
 }
 
 #[test]
-fn a_dropped_stop_is_repeated() {
-    let search = Search::new(Defaults::Plain, &[DEPLOY]);
-    let drop = Event::Quirk(Quirk(Handling::Dropped, Commands::Stop));
+fn a_stop_outlasts_its_request_and_a_takeover() {
+    let mut search = Search::new(Defaults::Plain, &[DEPLOY]);
+    let settings = Arc::make_mut(&mut search.start().world.settings);
+    settings.sync_interval = NodeSettings::default().sync_interval;
+    let refusal = Event::Quirk(Quirk(Handling::Refused, Commands::Stop));
     for stop in [Action::EmergencyOff, Action::Lockout, Action::Fence] {
-        let path = [(drop, None), (Event::Named(stop), Some(4)), (drop, None)];
-        assert!(!search.site_after(&path).now.world.machine.is_on());
+        for fault in [refusal, Event::DroppedStops, Event::Silence(180)] {
+            let stopped = [(fault, Some(1)), (Event::Named(stop), None)];
+            assert_eq!(search.check(&stopped).map(drop), Ok(()), "{stopped:?}");
+            for moment in 1..16 {
+                let path = [
+                    (fault, Some(1)),
+                    (Event::Named(stop), Some(moment)),
+                    (Event::Takeover, None),
+                ];
+                assert_eq!(search.check(&path).map(drop), Ok(()), "{path:?}");
+            }
+        }
     }
+}
+
+#[test]
+fn a_stop_stands_in_the_maintenance_that_it_has_caused() {
+    let search = Search::new(Defaults::Plain, &[DEPLOY]);
+    for verb in [Verb::Delete, Verb::Service] {
+        let path = |moment| {
+            [
+                (Event::Provision(verb), Some(moment)),
+                (Event::Selected(Action::EmergencyOff), None),
+                (Event::PowerButton, None),
+            ]
+        };
+        let sites = (1..30).map(|moment| search.site_after(&path(moment)));
+        assert!(sites.filter(|site| site.node().fault.is_some()).count() > 0);
+    }
+}
+
+#[test]
+fn a_leak_that_a_stop_has_overtaken_is_stored_afterwards() {
+    let mut search = Search::new(Defaults::Setup, &[]);
+    Arc::make_mut(&mut search.start().world.settings).force = false;
+    let site = search.site_after(&[
+        (Event::Leak, Some(2)),
+        (Event::Selected(Action::EmergencyOff), Some(2)),
+        (Event::Allocation, None),
+        (Event::Allocation, None),
+    ]);
+    assert!(site.node().is_protected_by(ProtectionKind::Leak));
 }
 
 #[test]

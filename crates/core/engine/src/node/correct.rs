@@ -16,6 +16,7 @@ use baton_model::machine::{Call, Faults};
 use baton_model::node::held::{Held, HoldReason};
 use baton_model::node::power::PowerState;
 use baton_model::node::protection::ProtectionKind;
+use baton_model::node::verdict::{MustBeOff, must_be_off};
 
 impl NodeCore {
     /// Proposes a correction after two reads have both differed from `expected`. The Raft state
@@ -128,6 +129,7 @@ impl NodeCore {
             // A power request that has failed may have been meant to switch the machine off, and
             // the BMC may still carry it out.
             && !self.may_be_late(context)
+            && must_be_off(&self.record) == MustBeOff::No
             && self.record.held.is_none();
         let held = Held::new(PowerState::On, HoldReason::Outage, context.wall);
         applies.then(|| NodeChange::Hold(Box::new(held)))

@@ -36,6 +36,7 @@ mod run_work;
 mod schedule;
 mod second_opinion;
 mod side_reads;
+mod stop;
 mod suspend;
 mod sync;
 mod takeover;
@@ -72,6 +73,7 @@ use side_reads::SideReads;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
+use stop::UnconfirmedStop;
 
 /// The maximum number of requests that wait for one node's lock; further requests get Ironic's 409
 /// at once.
@@ -186,6 +188,8 @@ pub struct NodeCore {
     contact: Contact,
     /// When the next scheduled read is due.
     due: Mono,
+    /// Set while a stop stands, and the machine has not been seen off.
+    unconfirmed_stop: Option<Box<UnconfirmedStop>>,
     /// A random time that sets the offset of this node's schedule: periodic reads are due at whole
     /// intervals from this time.
     anchor: Mono,
@@ -281,6 +285,7 @@ impl NodeCore {
         Self {
             rotation: Rotation::of(&record, context.now),
             side_reads: SideReads::new(&record, context.now),
+            unconfirmed_stop: UnconfirmedStop::of(&record, context.now),
             login_retries: None,
             outage: None,
             failback: None,

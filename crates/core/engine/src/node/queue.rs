@@ -148,8 +148,8 @@ impl NodeCore {
         }
     }
 
-    /// Ends the wait of a soft power request or for a shutdown, if a hard power-off is queued: a
-    /// system that hangs ignores the power button. Returns whether it did.
+    /// Ends the wait of a soft power request or for a shutdown, if a hard power-off is queued or a
+    /// stop is overdue: a system that hangs ignores the power button. Returns whether it did.
     pub(super) fn replace_soft_request(
         &mut self,
         context: Context<'_>,
@@ -174,7 +174,7 @@ impl NodeCore {
             ),
             false => (WorkEvent::PowerOffQueued, Work::is_shutting_down),
         };
-        if self.queue.iter().any(is_hard_off)
+        if (self.queue.iter().any(is_hard_off) || self.is_quick_read_due(context))
             && let Some(work) = self.phase.take_work_if(only_waits)
         {
             self.drive_work(context, work, event, out);

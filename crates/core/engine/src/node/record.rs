@@ -34,6 +34,7 @@ impl NodeCore {
         if old.epoch != self.record.epoch {
             self.restart_clean_up(context.now, &old);
         }
+        self.update_stop(context.now, &old);
         self.log_transitions(old.provision_state, out);
         self.log_step(&old, out);
         self.log_power_change(&old, out);

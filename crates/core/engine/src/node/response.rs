@@ -80,6 +80,7 @@ impl NodeCore {
             Ok(CallResponse::Power(read)) => {
                 self.rtt = Some(rtt);
                 self.contact.record_read(context, read);
+                self.compare_with_stop(context.now, read.power);
                 self.set_health(read.health);
                 let is_new = read.layout.0 != self.record.layout;
                 self.new_layout = read.layout.0.as_ref().filter(|_| is_new).cloned();

@@ -81,6 +81,7 @@ impl NodeCore {
                     context.is_owner && self.repair_due().is_some_and(|at| at <= context.now);
                 if (repairs || !self.queue.is_empty()) && self.suspend(out)
                     || self.replace_soft_request(context, out)
+                    || self.end_repetition(context, out)
                 {
                     return;
                 }
@@ -110,6 +111,7 @@ impl NodeCore {
         if self.end_orphaned_work(context, out)
             || self.serve_waiting(context, out)
             || self.take_turn(context, out)
+            || self.store_failed_stop(context, out)
             || self.clean_up(context, out)
             || self.erase_after_edit(context, out)
             || self.fail_if_timed_out(context, out)
@@ -120,7 +122,7 @@ impl NodeCore {
             return;
         }
         self.check_password(context, out);
-        if self.due <= context.now {
+        if self.due <= context.now || self.is_quick_read_due(context) {
             self.scheduled_read(context, out);
         }
         if matches!(self.phase, Phase::Idle) {
@@ -146,6 +148,7 @@ impl NodeCore {
                 let timeout_at = self.wait_deadline(context.settings).map(|(at, _)| at);
                 timeout_at
                     .into_iter()
+                    .chain(self.quick_read_due(context))
                     .chain(self.clean_up_due(context))
                     .chain(self.password_check_due())
                     .chain(self.events.as_ref().and_then(|events| events.wake_at()))

@@ -14,10 +14,10 @@ use baton_model::command::{NodeChange, by};
 use baton_model::machine::Flow;
 use baton_model::node::intent::IntentKind;
 use baton_model::node::power::{PowerCause, PowerState};
-use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::unfinished::{Suspended, Unfinished};
+use baton_model::node::verdict::{MustBeOff, must_be_off};
 
 /// Returns the provision verb that starts the operation to which this waiting state belongs. The
 /// verb names the purpose of the lock.
@@ -81,7 +81,7 @@ impl NodeCore {
             }
             _ if is_off || is_unmet => return false,
             // The machine has started by itself, because a request would have ended the stop.
-            _ if node.is_protected_by(ProtectionKind::EmergencyStop) => return false,
+            _ if must_be_off(node) != MustBeOff::No => return false,
             None if !is_to_end() => return false,
             Some(Suspended::Resume) | None => {}
         }

@@ -67,8 +67,9 @@ impl NodeCore {
             self.start_side_read(None, Call::ReadPower, out);
             None
         } else if self.is_only_kept_off(context) {
-            let interval = context.settings.sync_interval;
-            interval.map(|_| ReadPurpose::KeepOff)
+            let is_wanted =
+                context.settings.sync_interval.is_some() || self.stop_to_confirm(context).is_some();
+            is_wanted.then_some(ReadPurpose::KeepOff)
         } else if needs_recovery(&self.record) {
             let interval = context.settings.recovery_interval;
             interval.map(|_| ReadPurpose::Recovery)
@@ -104,7 +105,9 @@ impl NodeCore {
         purpose: ReadPurpose,
         out: &mut Vec<Effect>,
     ) {
+        let is_quick = self.begin_stop_read(context);
         let priority = match purpose {
+            _ if is_quick => Priority::StopCheck,
             ReadPurpose::Recovery => Priority::Recovery,
             ReadPurpose::Sync
             | ReadPurpose::Confirm(_)
@@ -138,7 +141,6 @@ impl NodeCore {
             // schedule again.
             _ if !self.purpose_applies(context, purpose) => self.due = context.now,
             _ if purpose == ReadPurpose::Observe => self.observed(context, &result),
-            // The node is in maintenance already, or in a state that gets no power fault.
             Err(_) if purpose == ReadPurpose::KeepOff => self.due = self.next_due(context),
             // The protection is stored next.
             Err(CallError::Bmc(BmcError::OtherMachine { .. })) => self.due = self.next_due(context),
@@ -151,6 +153,13 @@ impl NodeCore {
             }
             Ok(reading) => match (purpose, PowerState::from_reading(reading)) {
                 (ReadPurpose::KeepOff, Some(actual)) => self.keep_off(context, actual, out),
+                // Some BMCs report a transition for minutes while the machine runs.
+                (ReadPurpose::KeepOff, None)
+                    if reading != PowerReading::Unknown
+                        && self.standing_stop(context).is_some() =>
+                {
+                    self.keep_off(context, PowerState::On, out);
+                }
                 (ReadPurpose::KeepOff, None) => self.due = self.next_due(context),
                 (ReadPurpose::Recovery, Some(actual)) => self.recovered(context, actual, out),
                 (
@@ -189,7 +198,7 @@ impl NodeCore {
             }
             ReadPurpose::Observe => self.record.wants_power_sync(),
             ReadPurpose::Recovery => needs_recovery(&self.record),
-            ReadPurpose::KeepOff => self.is_only_kept_off(context),
+            ReadPurpose::KeepOff => context.must_be_off(&self.record).stands(),
         }
     }
 
@@ -219,11 +228,10 @@ impl NodeCore {
         actual: PowerState,
         out: &mut Vec<Effect>,
     ) {
-        // A machine that runs on after all retries is treated like any other, and so gets a fault.
-        let may_stop =
-            actual == PowerState::On && self.failures < context.settings.sync_retries_max;
-        if let Some(stop) = may_stop.then(|| self.standing_stop(context)).flatten() {
-            return self.propose_if_unchanged(vec![stop], out);
+        let is_or_was_on =
+            actual == PowerState::On || self.record.power_state == Some(PowerState::On);
+        if is_or_was_on && self.standing_stop(context).is_some() {
+            return self.keep_off(context, actual, out);
         }
         match self.record.power_state {
             Some(recorded) if recorded == actual => self.on_state_matches(context, out),
@@ -423,6 +431,9 @@ impl NodeCore {
             context.power(Some(actual), PowerCause::Recovery),
             NodeChange::LeaveMaintenance(Fault::Power),
         ];
+        if actual == PowerState::On {
+            changes.extend(self.standing_stop(context));
+        }
         changes.extend(self.after_outage(context, actual));
         self.propose_if_unchanged(changes, out);
     }

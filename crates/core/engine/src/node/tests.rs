@@ -42,6 +42,7 @@ mod shutdown;
 mod slowness;
 mod stabilization;
 mod steps;
+mod stop;
 mod updates;
 mod urgent;
 

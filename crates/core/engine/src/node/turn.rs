@@ -131,7 +131,11 @@ impl NodeCore {
         let purpose = kind.purpose();
         out.push(Effect::Log(LogEvent::LockRequested { purpose }));
         self.lock_requested_at = context.now;
-        let changes = self.open_intent(context, kind, &work::of_queued(change), None);
+        let mut changes = self.open_intent(context, kind, &work::of_queued(change), None);
+        if change.caller.is_some_and(Caller::is_emergency) {
+            // The error of a stop holds until its repetition has succeeded.
+            changes.retain(|change| *change != NodeChange::LastError(None));
+        }
         let then = AfterCommit::Start {
             caller: None,
             is_awaited: !is_correction,

@@ -186,7 +186,7 @@ impl BmcState {
                 } => {
                     lane = Lane::Suspect;
                     let opens = match job.priority {
-                        Priority::Emergency => now,
+                        Priority::Emergency | Priority::StopCheck => now,
                         Priority::User => user_at,
                         _ => probe_at,
                     };

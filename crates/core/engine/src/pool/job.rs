@@ -21,6 +21,9 @@ pub enum Priority {
     Emergency,
     /// A person or a service is waiting for the result.
     User,
+    /// A read of a machine that must be off, and may still run. It passes an open circuit breaker,
+    /// because the node core paces these reads. Otherwise it counts as `Recovery`.
+    StopCheck,
     /// A read that checks whether a node has recovered from a power fault.
     Recovery,
     /// The regular read of the power state.
@@ -39,9 +42,13 @@ impl Priority {
     /// The position of this priority in [`Priority::ALL`].
     #[must_use]
     pub const fn index(self) -> usize {
+        self.rank() as usize
+    }
+
+    const fn rank(self) -> u8 {
         match self {
             Self::Emergency | Self::User => 0,
-            Self::Recovery => 1,
+            Self::StopCheck | Self::Recovery => 1,
             Self::Sync => 2,
             Self::Sensors => 3,
         }
@@ -291,7 +298,7 @@ pub(super) const CLASSES: usize = LANES * Priority::COUNT;
 
 impl Class {
     pub(super) const fn new(lane: Lane, priority: Priority) -> Self {
-        Self(lane as u8 * 4 + (priority as u8).saturating_sub(Priority::User as u8))
+        Self(lane as u8 * 4 + priority.rank())
     }
 
     pub(super) const fn index(self) -> usize {

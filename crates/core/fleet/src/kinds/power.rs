@@ -95,7 +95,8 @@ impl Kind for Power {
 /// Waits until an accepted power request has ended.
 pub(crate) fn result<S>(request: PowerRequest, view: &View<'_>) -> Next<S> {
     let node = view.node;
-    if node.target_power_state.is_some() {
+    // A request clears the error. With one, it has failed, and baton goes on trying by itself.
+    if node.target_power_state.is_some() && !node.has_power_error() {
         return view.wait_minutes(MINUTES_MAX);
     }
     let has_state = node.power_state == Some(request.target());

@@ -174,7 +174,8 @@ pub fn decide_emergency(node: &NodeRecord) -> Result<(), Refused> {
 pub enum MustBeOff {
     /// The node has no emergency stop, lockout or fence.
     No,
-    /// The node has one of them, but baton leaves a running machine alone for now.
+    /// The node has one of them, but baton leaves a running machine alone for now: the BMC's
+    /// address leads to another machine, or a plain stop meets a user's maintenance or a hold.
     Suspended,
     /// An emergency stop stands. A request for a start ends it.
     Stopped,
@@ -195,7 +196,10 @@ impl MustBeOff {
 /// function, so the function can change without a new feature level.
 #[must_use]
 pub fn must_be_off(node: &NodeRecord) -> MustBeOff {
-    use ProtectionKind::{EmergencyStop, Fence, Lockout};
+    use ProtectionKind::{EmergencyStop, Fault, Fence, Lockout};
+    // A fault is baton's own maintenance, which the stop itself can have caused.
+    let suspends = |kind: ProtectionKind| kind.is_maintenance() && !matches!(kind, Fault(_));
+    let is_suspended = || node.protections().iter().any(|found| suspends(found.kind));
     let is_barred = node.is_protected_by(Lockout) || node.is_protected_by(Fence);
     if !is_barred && !node.is_protected_by(EmergencyStop) {
         MustBeOff::No
@@ -203,7 +207,7 @@ pub fn must_be_off(node: &NodeRecord) -> MustBeOff {
         MustBeOff::Suspended
     } else if is_barred {
         MustBeOff::Barred
-    } else if node.maintenance || node.held.is_some() {
+    } else if is_suspended() || node.held.is_some() {
         MustBeOff::Suspended
     } else {
         MustBeOff::Stopped

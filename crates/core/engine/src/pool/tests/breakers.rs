@@ -329,6 +329,14 @@ fn a_refusal_bars_the_nodes_with_the_same_credentials_and_no_others() {
 }
 
 #[test]
+fn the_check_of_a_stop_passes_an_open_breaker_but_repeats_no_refused_login() {
+    let mut fixture = broken();
+    let check = job(fixture.now, 1, Priority::StopCheck);
+    fixture.run_job(check.clone(), Outcome::Failed(&refused()));
+    assert_eq!(fixture.refusal(check).last_error(), Some(&refused()));
+}
+
+#[test]
 fn emergency_power_offs_repeat_a_refused_login_once() {
     let mut fixture = PoolFixture::new(PoolSettings::default());
     let mut stop = job(fixture.now, 1, Priority::Emergency);

@@ -12,6 +12,7 @@ use baton_model::machine::{
     AgentCall, BmcCommand, Call, CallResponse, ErrorClass, PowerReading, ProvisionCall,
 };
 use baton_model::node::power::PowerState;
+use baton_model::node::verdict::must_be_off;
 use std::time::Duration;
 
 /// The delay before the first poll while waiting for a power state.
@@ -19,6 +20,10 @@ const POLL_FIRST: Duration = Duration::from_millis(20);
 
 /// The longest time between two polls of the power state.
 const POLL_MAX: Duration = Duration::from_secs(2);
+
+/// The shortest time between two polls after a stop has had no effect. Such a wait can last for
+/// days, and nobody counts its milliseconds.
+const REPEATED_STOP_POLL: Duration = Duration::from_secs(1);
 
 /// The longest time between two polls of anything other than the power state. It is long because a
 /// table of BIOS settings is expensive to read.
@@ -77,6 +82,13 @@ impl Poll {
         match self.next {
             PollNext::At(at) => at.min(self.deadline),
             PollNext::InFlight(..) => self.deadline,
+        }
+    }
+
+    /// Makes the next call due now, unless one is in flight.
+    pub(super) fn hasten(&mut self, now: Mono) {
+        if let PollNext::At(at) = &mut self.next {
+            *at = now.min(*at);
         }
     }
 
@@ -299,7 +311,10 @@ impl Work {
             return Transition::Wait;
         };
         let (state, mut poll) = (*state, *poll);
-        let pause = poll_delay(now.since(poll.since), poll.took(now));
+        let mut pause = poll_delay(now.since(poll.since), poll.took(now));
+        if self.has_repeated_stop || ctx.node.has_power_error() && must_be_off(ctx.node).stands() {
+            pause = pause.max(REPEATED_STOP_POLL);
+        }
         let reading = match &result {
             Ok(CallResponse::Power(read)) => Some(read.power),
             _ => None,

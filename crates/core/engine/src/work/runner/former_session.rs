@@ -12,8 +12,7 @@ use baton_model::env::Mono;
 use baton_model::ids::Ticket;
 use baton_model::machine::{BmcError, BmcSession, Call, CallResponse, ErrorClass, PowerReading};
 use baton_model::node::intent::Intent;
-use baton_model::node::protection::ProtectionKind;
-use baton_model::node::verdict::Initiator;
+use baton_model::node::verdict::{Initiator, must_be_off};
 use std::time::Duration;
 
 /// Added to the command's own [limit](baton_model::machine::BmcCommand::limit), to cover clock
@@ -58,7 +57,7 @@ fn may_stop_early(ctx: &WorkContext<'_>) -> bool {
     ctx.is_urgent
         || Initiator::of_lock(node) == Initiator::PowerSync
             && node.intent.as_deref().is_some_and(is_off)
-            && node.is_protected_by(ProtectionKind::EmergencyStop)
+            && must_be_off(node).stands()
 }
 
 impl Fencing {

@@ -218,6 +218,7 @@ pub(crate) struct Work {
     repeat_start_at: Option<Mono>,
     /// When the last command, a power-off, is sent again if the machine must stop and still runs.
     repeat_stop_at: Option<Mono>,
+    has_repeated_stop: bool,
     stall: Stall,
     /// Set while the current action is retried after a transient error.
     retry: Option<RetryWindow>,
@@ -301,6 +302,7 @@ impl Work {
             awaits_lease: false,
             repeat_start_at: None,
             repeat_stop_at: None,
+            has_repeated_stop: false,
             stall: Stall::default(),
             retry: None,
             last_response: None,
@@ -644,6 +646,7 @@ impl Work {
                 last: Some(_),
             } if self.is_stop_overdue(ctx) => {
                 self.repeat_stop_at = None;
+                self.has_repeated_stop = true;
                 self.repeat(send::STOP, PowerState::Off, poll.time_left(now), ctx)
             }
             WorkState::Calling {

@@ -18,9 +18,8 @@ use baton_model::node::boot;
 use baton_model::node::edit::Refused;
 use baton_model::node::intent::BmcWrite;
 use baton_model::node::possible_stop;
-use baton_model::node::protection::ProtectionKind;
 use baton_model::node::ramdisk::Ramdisk;
-use baton_model::node::verdict::{Facts, Verdict};
+use baton_model::node::verdict::{Facts, MustBeOff, Verdict, must_be_off};
 use std::time::Duration;
 
 /// The most BMC sessions in a row that one command can lose. One lost session is common (the BMC
@@ -59,15 +58,25 @@ impl Work {
         is_login && self.awaits(ticket)
     }
 
-    /// Lets a power-off that was sent before an emergency be repeated at once.
+    /// Lets a power-off from before an emergency be repeated at once, and ends its pause before a
+    /// retry.
     pub(crate) fn hasten_stop(&mut self, now: Mono) {
         self.repeat_stop_at = self.repeat_stop_at.map(|_| now);
+        match &mut self.state {
+            WorkState::Sending { at, pending } if pending.command == STOP => *at = now.min(*at),
+            WorkState::Calling {
+                call: Call::ReadPower,
+                poll,
+                ..
+            } => poll.hasten(now),
+            _ => {}
+        }
     }
 
     /// Whether the last command was the power-off of a machine that must stop, and is due again.
     pub(super) fn is_stop_overdue(&self, ctx: &WorkContext<'_>) -> bool {
         self.repeat_stop_at.is_some_and(|at| at <= ctx.now())
-            && (ctx.is_urgent || ctx.node.is_protected_by(ProtectionKind::EmergencyStop))
+            && (ctx.is_urgent || must_be_off(ctx.node) != MustBeOff::No)
     }
 
     /// Returns why a reboot that waits for its power-off may no longer start the machine. A
