@@ -334,6 +334,19 @@ pub(crate) fn admin(world: &World) -> AdminApi {
 }
 
 fn admin_with(world: &World, members: &Arc<RecordingMembers>, token: AdminToken) -> AdminApi {
+    admin_of(world, members, token, Policy::default())
+}
+
+pub(crate) fn admin_with_policy(world: &World, policy: Policy) -> AdminApi {
+    admin_of(world, &Arc::default(), generated_token(), policy)
+}
+
+fn admin_of(
+    world: &World,
+    members: &Arc<RecordingMembers>,
+    token: AdminToken,
+    policy: Policy,
+) -> AdminApi {
     let registry = Arc::new(Mutex::new(prometheus_client::registry::Registry::default()));
     world
         .api
@@ -370,7 +383,7 @@ fn admin_with(world: &World, members: &Arc<RecordingMembers>, token: AdminToken)
         drives: Arc::new(FakeDrives),
         images: Some(Arc::new(crate::deploy::FakeImages)),
         rules: &EngineRules,
-        policy: Policy::default(),
+        policy,
     };
     AdminApi::new(ports, token, registry)
 }

@@ -65,6 +65,14 @@ pub(crate) async fn world_with_policy_and_options(
     world_at_level(baton_model::level::LEVEL, rules, change).await
 }
 
+pub(crate) fn policy_of(rules: &str) -> Policy {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(file.path(), rules).expect("written");
+    let mut config = Config::load(None, &Environment::empty()).expect("valid");
+    config.oslo_policy.policy_file = Some(file.path().to_owned());
+    Policy::load(&config).expect("good rules")
+}
+
 pub(crate) async fn world_at_level(
     level: u32,
     rules: &str,
@@ -77,12 +85,7 @@ pub(crate) async fn world_at_level(
             tokio::spawn(serve_token(stream));
         }
     });
-    let file = tempfile::NamedTempFile::new().expect("a file");
-    std::fs::write(file.path(), rules).expect("written");
-    let mut config = Config::load(None, &Environment::empty()).expect("valid");
-    config.oslo_policy.policy_file = Some(file.path().to_owned());
-    let policy = Policy::load(&config).expect("good rules");
-    World::at_level(level, policy, |options| {
+    World::at_level(level, policy_of(rules), |options| {
         options.auth = Auth::Keystone(KeystoneSection {
             auth_url: Some(format!("http://{address}")),
             ..KeystoneSection::default()

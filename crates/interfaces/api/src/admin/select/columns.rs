@@ -13,7 +13,8 @@ const BYTES_MAX: usize = 8 << 20;
 
 pub(in crate::admin) struct FieldColumns {
     reader: FieldReader,
-    columns: Vec<(FieldPath, Vec<Value>)>,
+    /// `None` stands for a value that is unknown.
+    columns: Vec<(FieldPath, Vec<Option<Value>>)>,
     bytes: usize,
 }
 
@@ -45,8 +46,8 @@ impl FieldColumns {
             return;
         }
         for (path, values) in &mut self.columns {
-            let value = self.reader.value(path, state, node).unwrap_or_default();
-            self.bytes += value.to_string().len() + 1;
+            let value = self.reader.value(path, state, node);
+            self.bytes += value.as_ref().unwrap_or(&Value::Null).to_string().len() + 1;
             values.push(value);
         }
     }
@@ -54,8 +55,9 @@ impl FieldColumns {
     /// Warns of a path that is probably mistyped.
     pub(in crate::admin) fn warning(&self) -> Option<String> {
         let (path, _) = self.columns.iter().find(|(path, values)| {
-            let is_present = values.iter().any(|value| path.is_present(value));
-            !path.is_declared() && !values.is_empty() && !is_present
+            let mut known = values.iter().flatten().peekable();
+            let has_known = known.peek().is_some();
+            !path.is_declared() && has_known && !known.any(|value| path.is_present(value))
         })?;
         Some(format!("no selected node has the field `{path}`"))
     }
@@ -67,9 +69,10 @@ impl FieldColumns {
                 BYTES_MAX >> 20
             )));
         }
-        let columns = self.columns.into_iter();
-        Ok(columns
-            .map(|(path, values)| (path.to_string(), values))
-            .collect())
+        let columns = self.columns.into_iter().map(|(path, values)| {
+            let values = values.into_iter().map(Option::unwrap_or_default);
+            (path.to_string(), values.collect())
+        });
+        Ok(columns.collect())
     }
 }

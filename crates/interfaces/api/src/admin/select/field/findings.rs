@@ -5,7 +5,7 @@ use super::{FieldPath, descend};
 use crate::http::policy::Action;
 use baton_model::ids::NodeId;
 use baton_model::json::{Json, members};
-use baton_model::mask::{Audience, mask};
+use baton_model::mask::{Audience, mask, may_hold_secret};
 use baton_model::object::{Kind, Object};
 use baton_model::state::ClusterState;
 use serde_json::{Value, json};
@@ -135,14 +135,13 @@ impl Findings {
 
     fn extract(self, body: &str, segments: &[String]) -> Option<Value> {
         let first = segments.first().map(String::as_str);
-        let mut part = match self {
+        let part = match self {
             Self::Inventory if first == Some(GPUS) => json!({ GPUS: gpus(body)? }),
             Self::Inventory => parse_part(member(body, "inventory")?, first, ""),
             Self::PluginData => parse_part(member(body, "plugin_data")?, first, ""),
             Self::Firmware => parse_part(body, first, "/current_version"),
             Self::Bios => parse_part(body, first, "/value"),
         };
-        mask(&mut part, Audience::Reader);
         Some(descend(part, segments))
     }
 }
@@ -152,19 +151,26 @@ fn member<'a>(object: &'a str, name: &str) -> Option<&'a str> {
     members(object).find_map(|(key, text)| (key == name).then_some(text))
 }
 
-/// Parses the member `name` of an object, or else all members. Of each, the result has only the
-/// value at `pointer`.
+/// Parses and masks the member `name` of an object, or else all members. Of each, the result has
+/// only the value at `pointer`.
 fn parse_part(object: &str, name: Option<&str>, pointer: &str) -> Value {
     let parse = |text: &str| {
         let mut value: Value = serde_json::from_str(text).ok()?;
         value.pointer_mut(pointer).map(Value::take)
     };
-    match name {
-        Some(name) => json!({ name: member(object, name).and_then(parse) }),
-        None => members(object)
-            .map(|(key, text)| (key, parse(text)))
-            .collect(),
+    let wanted = match name {
+        Some(name) => Vec::from_iter(members(object).find(|(key, _)| key == name)),
+        None => members(object).collect(),
+    };
+    // Masking takes longer than parsing.
+    let needs_mask = wanted
+        .iter()
+        .any(|(key, text)| may_hold_secret(key) || may_hold_secret(text));
+    let mut part = Value::from_iter(wanted.into_iter().map(|(key, text)| (key, parse(text))));
+    if needs_mask {
+        mask(&mut part, Audience::Reader);
     }
+    part
 }
 
 /// Returns `VENDOR:DEVICE` for each GPU; `None` if the inspection has listed no PCI devices. The
