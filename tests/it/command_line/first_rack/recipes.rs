@@ -184,6 +184,16 @@ fn each_recipe_works_as_it_is_written() {
     // The system is not on the disk that the agent would choose by itself.
     site.prints("baton edit sim-00000 --name r1-07 --set properties/root_device:='{\"name\": \"/dev/sdc\"}'", true, "");
     site.prints("baton edit sim-00001 --name r1-08", true, "");
+
+    // Nobody has inspected the third machine of the delivery.
+    site.prints("baton api nodes -f name=r1-09 -f driver=redfish", true, "");
+    site.prints("baton rack set r1 r1-09", true, "");
+    site.follow(&recipe("Accept a delivery"));
+    let (_, accepted) = site.run("baton nodes traits=CUSTOM_ACCEPTED");
+    let is_accepted = ["r1-07", "r1-08", "r1-09"].map(|name| accepted.contains(name));
+    assert_eq!(is_accepted, [true, true, false]);
+    site.prints("baton remove r1-09", true, "");
+
     site.prints(&deploy("rack=r1", ""), true, "2 of 2");
     site.prints("baton edit r1-07 --unset properties/root_device", true, "");
     let erasures = site.erasures();
