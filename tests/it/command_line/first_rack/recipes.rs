@@ -1,11 +1,14 @@
 //! Runs each recipe of the manual as it is written, on one site, and looks at the machines.
 
-use super::{Example, Rehearsal, page};
-use crate::support::get;
+mod running_service;
+
+use super::{CONFIG, Example, Rehearsal, page};
+use crate::support::{BATON, get};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
+use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -17,6 +20,24 @@ struct Site {
 }
 
 impl Site {
+    /// Makes `baton` a command for this site, also in scripts.
+    fn new(rehearsal: Rehearsal) -> Self {
+        let site = Self {
+            rehearsal,
+            exports: String::new(),
+            token: String::new(),
+        };
+        site.write_program("bin/baton", &format!(r#"exec '{BATON}' "$@" {CONFIG}"#));
+        site
+    }
+
+    fn write_program(&self, name: &str, script: &str) {
+        let path = self.rehearsal.dir.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(&path, format!("#!/bin/sh\n{script}\n")).unwrap();
+        fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+    }
+
     /// Runs a line with the values of this site in place of those of the manual.
     fn run(&self, line: &str) -> (bool, String) {
         let (port, control) = (self.rehearsal.port, self.rehearsal.control());
@@ -32,8 +53,7 @@ impl Site {
             !line.contains(".example") && !line.contains("192.0.2."),
             "{line}"
         );
-        let alias = r#"baton() { command baton "$@" --config site/baton.toml; }"#;
-        self.rehearsal.run(&format!("{alias}; {line}"))
+        self.rehearsal.run(&format!("PATH=$PWD/bin:$PATH; {line}"))
     }
 
     #[track_caller]
@@ -48,7 +68,10 @@ impl Site {
     fn follow(&mut self, examples: &[Example]) {
         for example in examples {
             if example.command.starts_with("export ") {
-                self.exports += &format!("{}; ", example.command);
+                // A command in it runs only once.
+                let (_, printed) = self.run(&format!("{} && export -p > exports", example.command));
+                assert!(!printed.contains("error"), "{printed}");
+                ". ./exports; ".clone_into(&mut self.exports);
                 continue;
             }
             let (has_succeeded, printed) = self.run(&example.command);
@@ -169,12 +192,7 @@ fn each_recipe_works_as_it_is_written() {
             .unwrap()
             .replace("https://", "")
     });
-    let (exports, token) = Default::default();
-    let mut site = Site {
-        rehearsal,
-        exports,
-        token,
-    };
+    let mut site = Site::new(rehearsal);
     site.write_list("machines.csv", [&bmcs[0], &bmcs[1]], "password");
     let deploy = |select: &str, options: &str| {
         format!(
@@ -211,7 +229,7 @@ fn each_recipe_works_as_it_is_written() {
     );
     let rollout = recipe("Roll out an image");
     site.follow(&rollout);
-    site.prints(&rollout[0].command, false, "no node matches");
+    site.prints(&rollout[0].command, true, "leaves out all 2 machines");
     assert_eq!(
         [site.disk(0), site.disk(1)],
         [json!(["/dev/sdc", 3]), json!(["/dev/sda", 2])]
@@ -252,7 +270,7 @@ fn each_recipe_works_as_it_is_written() {
     site.prints("baton api nodes/r1-07", true, "redfish_system_uuid");
 
     let lending = recipe("Lend machines");
-    let (lend, take_back) = lending.split_at(lending.len() - 3);
+    let (lend, take_back) = lending.split_at(lending.len() - 2);
     site.follow(lend);
     site.prints(
         "baton nodes lessee=physics --format csv --columns lessee,disks",
@@ -301,7 +319,23 @@ fn each_recipe_works_as_it_is_written() {
     site.follow(take_back);
     assert_eq!(site.status(api, "GET", "/v1/nodes/r1-08", ""), "401");
 
+    site.prints(
+        "baton edit rack=r1 --set resource_class=baremetal",
+        true,
+        "",
+    );
+    let sharing = recipe("Share a pool");
+    let (job, release) = sharing.split_at(sharing.len() - 1);
+    site.follow(job);
+    site.prints(&deploy("$NODE", "--overwrite"), true, "1 of 1");
+    site.prints("baton api allocations/job-1", true, "active");
+    site.follow(release);
+    site.prints("baton api allocations/job-1", false, "");
+
     site.follow(&recipe("Retire a rack"));
+    for number in 0..2 {
+        assert_eq!(site.rehearsal.machine(number, "")["power"], "off");
+    }
     let record = fs::read_to_string(site.rehearsal.dir.path().join("erasures.json")).unwrap();
     let record: Value = serde_json::from_str(&record).unwrap();
     assert_eq!(record["erasures"].as_array().unwrap().len(), 2, "{record}");
@@ -325,7 +359,7 @@ fn only_a_checksum_that_is_given_tells_two_files_at_one_url_apart() {
     let deploy = |options: &str| {
         site.run(&format!(
             "baton deploy sim-00000 --image {file} --ssh-key ~/.ssh/id_ed25519.pub {options} {}",
-            super::CONFIG
+            CONFIG
         ))
     };
     let checksum = |program: &str| format!("--checksum $({program} < {file} | cut -d' ' -f1)");
