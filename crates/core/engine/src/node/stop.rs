@@ -143,6 +143,14 @@ impl NodeCore {
         due.is_some_and(|due| due <= context.now)
     }
 
+    /// Makes the next quick read due, because the last one or its proposal may be lost. The
+    /// request of a failed stop changes the record just when the first repetition is proposed.
+    pub(super) fn hasten_quick_read(&mut self, now: Mono) {
+        if let Some(stop) = &mut self.unconfirmed_stop {
+            stop.next_read = now.min(stop.next_read);
+        }
+    }
+
     /// Notes that a read of power sync begins. Returns whether it counts as a quick read.
     pub(super) fn begin_stop_read(&mut self, context: Context<'_>) -> bool {
         let is_quick = self.quick_read_due(context).is_some();

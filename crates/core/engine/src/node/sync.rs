@@ -470,6 +470,7 @@ impl NodeCore {
     pub(super) fn back_off(&mut self, context: Context<'_>) {
         self.phase = Phase::Idle;
         self.backoff_until = context.now + RETRY_AFTER;
+        self.hasten_quick_read(context.now);
     }
 
     pub(super) fn is_backing_off(&self, now: Mono) -> bool {

@@ -224,3 +224,17 @@ fn a_stop_that_begins_with_its_failure_is_repeated_at_once() {
     world.deliver_record();
     assert_eq!(world.commands, [OFF]);
 }
+
+#[test]
+fn a_repetition_whose_proposal_fails_is_proposed_again_soon() {
+    for kind in KINDS {
+        let mut world = running_with_redfish();
+        world.command_results = vec![Err(declined()); 100].into();
+        world.stop_with(kind);
+        world.advance(SECOND * 5);
+        world.log_down = true;
+        world.advance(SECOND * 7);
+        world.log_down = false;
+        assert_eq!(world.commands_in(SECOND * 2), 1, "{kind:?}");
+    }
+}
