@@ -3,6 +3,7 @@
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
 mod edits;
+mod existing_systems;
 
 use crate::support::{BATON, Dev, Running, eventually, exchange, get, machine, reaches};
 use base64::Engine as _;
@@ -30,10 +31,20 @@ impl Site {
     }
 
     fn start_with(machines: u32, conductors: &str, more: &[&str]) -> Self {
+        Self::start_configured(machines, conductors, more, &[])
+    }
+
+    fn start_configured(
+        machines: u32,
+        conductors: &str,
+        more: &[&str],
+        options: &[(&str, &str)],
+    ) -> Self {
         let data = tempfile::tempdir().expect("a directory");
         let audit = data.path().join("audit.log").display().to_string();
         // A refused login can then be retried after 3 s.
         let mut variables = vec![("BATON__SYNC_POOL__AUTH_BREAKER_OPEN", "36")];
+        variables.extend(options);
         if conductors == "1" {
             variables.push(("BATON__LOG__AUDIT_FILE", &audit));
         }

@@ -1,6 +1,6 @@
 //! Selectors, the parts of a node that Ironic's API cannot set, and edits on the way back.
 
-use super::{Both, response};
+use super::{Both, forward, response};
 use crate::support::get;
 use serde_json::{Value, json};
 
@@ -153,4 +153,63 @@ fn an_undo_writes_edits_back_or_keeps_the_node() {
             .contains("not written back")
     );
     both.ironic.assert_has(&edited);
+}
+
+#[test]
+fn a_rebuild_needs_a_config_drive_if_the_import_has_left_one_out() {
+    let both = Both::start();
+    let drive = json!({"meta_data": {"hostname": "h"}});
+    for name in ["resent", "waived"] {
+        let info = json!({"configdrive": "http://192.0.2.1/drive"});
+        both.ironic.instance(name, json!({"instance_info": info}));
+    }
+    both.ironic.instance("plain", json!({}));
+    both.import(&["--move"], 0);
+    let rebuild = |name: &str, mut body: Value| {
+        let node = format!("/v1/nodes/{name}");
+        both.baton.send("settle", &node, &"active".into());
+        body["target"] = "rebuild".into();
+        let line = format!("PUT {node}/states/provision");
+        forward(both.baton.dev.api(1), &line, &body.to_string()).unwrap()
+    };
+    for body in [json!({}), json!({"configdrive": {}})] {
+        assert!(rebuild("resent", body).contains("had a config drive"));
+    }
+    let patch = json!([{"op": "remove", "path": "/instance_info/baton_lacks_config_drive"}]);
+    both.baton.send("PATCH", "/v1/nodes/waived", &patch);
+    for (name, body) in [
+        ("plain", json!({})),
+        ("waived", json!({})),
+        ("resent", json!({"configdrive": drive})),
+        ("resent", json!({})),
+    ] {
+        let response = rebuild(name, body);
+        assert!(response[9..].starts_with("202"), "{name}: {response}");
+    }
+}
+
+#[test]
+fn a_node_gets_another_network_interface_only_with_consent() {
+    let both = Both::start();
+    both.ironic.instance("switched", json!({}));
+    both.ironic.instance("plain", json!({}));
+    let source = both.ironic.dev.api(1);
+    both.hook(move |port, line, _| {
+        let path = line.strip_prefix("GET ").filter(|_| port == source)?;
+        let mut shown = get(port, path)?;
+        for pointer in ["", "/nodes/0", "/nodes/1"] {
+            if let Some(node) = shown.pointer_mut(pointer)
+                && node["name"] == "switched"
+            {
+                node["network_interface"] = "of-a-vendor".into();
+            }
+        }
+        response(200, &shown)
+    });
+    let told = both.import(&["--move"], 1);
+    assert!(told.contains("`of-a-vendor` is not enabled"), "{told}");
+    assert!(both.baton.node("plain").is_some() && both.baton.node("switched").is_none());
+    assert_eq!(both.ironic.node("switched").unwrap()["maintenance"], false);
+    both.import(&["--move", "--yes"], 0);
+    assert!(both.baton.node("switched").is_some());
 }

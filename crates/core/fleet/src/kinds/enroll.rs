@@ -294,6 +294,10 @@ impl Kind for Verify<'_> {
         let is_new = view.node.provision_state == Enroll;
         Ok(match (stage, view.activity()) {
             (Verifying::Edit(made), _) => match plan.edits.get(*made) {
+                // That state allows no other interface, which can be the correction of the row.
+                Some(_) if view.node.provision_state == InspectFailed && !view.node.maintenance => {
+                    Step::Send(Request::verb(Verb::Manage), Verifying::Edit(*made))
+                }
                 Some(edit) => Step::Send(edit.clone(), Verifying::Edit(made + 1)),
                 None if is_new => Step::Send(Request::verb(Verb::Manage), Verifying::Login),
                 None if !is_verified(view.node) => Step::Enter(Verifying::Login),

@@ -4,8 +4,11 @@ use super::row::Wanted;
 use baton_model::hardware::root_device::choice::{Hints, hints_in};
 use baton_model::node::record::NodeRecord;
 
-/// Returns the hints that the node gets, if any. Such a key was not written for baton, so it neither
-/// replaces a hint, nor moves a system at its next rebuild.
+/// The key of `properties` that has the hints.
+pub(super) const HINTS: &str = "root_device";
+
+/// Returns the hints that the node gets, if any. Such a key was not written for baton, so it
+/// neither replaces a hint, nor moves a system at its next rebuild.
 ///
 /// # Errors
 /// The warning that the key is not used.
@@ -16,7 +19,7 @@ pub(super) fn new_hints(
     let Some(disk) = &wanted.disk else {
         return Ok(None);
     };
-    let of_row = wanted.field("properties")["root_device"].as_object();
+    let of_row = wanted.field("properties")[HINTS].as_object();
     let of_node = || {
         let node = node?;
         hints_in(&node.instance_info.summary_map(), &node.properties.to_map())

@@ -131,7 +131,7 @@ impl Planner {
         } else {
             let mut body = creation(self, &entry.name, wanted, &login);
             if let Some(hints) = hints {
-                body["properties"]["root_device"] = hints.into();
+                body["properties"][disk::HINTS] = hints.into();
             }
             Node::New(body)
         };
@@ -203,8 +203,8 @@ impl Planner {
         }
     }
 
-    /// Whether a run boots the ramdisk if the machine is off. A preview does not log in, so it cannot
-    /// know the power state.
+    /// Whether a run boots the ramdisk if the machine is off. A preview does not log in, so it
+    /// cannot know the power state.
     fn may_boot(&self, entry: &Entry, plan: &Plan) -> bool {
         let Ok(wanted) = &entry.wanted else {
             return false;
