@@ -143,7 +143,7 @@ impl LeaseCheck for Lease {
                 && record.intent.as_ref().is_some_and(|intent| {
                     let announced = match call {
                         // An emergency power-off does not wait until it can be announced.
-                        Call::Send { command, .. } if record.unfenced.is_some() => {
+                        Call::Send { command, .. } if record.stale_write.is_some() => {
                             *command == BmcCommand::Power(PowerAction::Off)
                                 && intent.kind.is_hard_power_off()
                         }

@@ -301,7 +301,7 @@ pub struct TestMachine {
     /// The power commands that were carried out.
     pub acted: Vec<PowerAction>,
     /// Power commands that had no effect, because they were sent in a BMC session that had ended.
-    pub fenced_off: Vec<PowerAction>,
+    pub dropped_commands: Vec<PowerAction>,
     /// The number of power reads.
     pub reads: u64,
     /// The ids of the open BMC sessions.
@@ -329,7 +329,7 @@ impl Default for TestMachine {
             in_a_row: 0,
             most_in_a_row: 0,
             acted: Vec::new(),
-            fenced_off: Vec::new(),
+            dropped_commands: Vec::new(),
             reads: 0,
             sessions: BTreeSet::new(),
             next_session: 1,
@@ -511,7 +511,7 @@ impl TestBmc {
                         _ => PowerReading::On,
                     };
                 } else {
-                    machine.fenced_off.push(*action);
+                    machine.dropped_commands.push(*action);
                 }
             }
             if let (false, true, BmcCommand::SetPassword(new)) = (machine.silent, open, command)

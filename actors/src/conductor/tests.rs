@@ -235,7 +235,7 @@ async fn local<F: Future<Output = ()>>(test: F) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_command_that_was_paused_before_it_left_is_fenced_by_the_bmc() {
+async fn a_command_that_was_paused_before_it_left_is_dropped_by_the_bmc() {
     local(async {
         let (world, node, first) = World::with_one_of_each().await;
 
@@ -261,12 +261,12 @@ async fn a_command_that_was_paused_before_it_left_is_fenced_by_the_bmc() {
         eventually(|| world.is_settled(node, PowerState::On)).await;
 
         first.bmc.hold_writes(false);
-        let fenced = || {
-            let machine = |m: &mut crate::testkit::TestMachine| m.fenced_off.clone();
+        let dropped = || {
+            let machine = |m: &mut crate::testkit::TestMachine| m.dropped_commands.clone();
             world.machines.with("10.0.0.1", machine)
         };
-        eventually(|| !fenced().is_empty()).await;
-        assert_eq!(fenced(), vec![PowerAction::Off]);
+        eventually(|| !dropped().is_empty()).await;
+        assert_eq!(dropped(), vec![PowerAction::Off]);
         world.machines.with("10.0.0.1", |machine| {
             assert_eq!(machine.acted, vec![PowerAction::Off, PowerAction::On]);
             assert_eq!(machine.power, PowerReading::On);
@@ -492,7 +492,7 @@ async fn a_drain_hands_all_nodes_over_while_running_work_ends_where_it_began() {
         assert_eq!(world.record(busy).last_error, None);
         world.machines.with(&address, |machine| {
             assert_eq!(machine.acted, vec![PowerAction::Off, PowerAction::On]);
-            assert_eq!(machine.fenced_off, Vec::new());
+            assert_eq!(machine.dropped_commands, Vec::new());
         });
     })
     .await;

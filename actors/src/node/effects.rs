@@ -9,7 +9,7 @@ use actix::{ActorFutureExt, AsyncContext, Context, WrapFuture};
 use baton_engine::interface::{CallError, Effect, Input, LogEvent};
 use baton_engine::login;
 use baton_engine::pool::{Job, Priority};
-use baton_model::command::{ActOnNode, Command, FencingToken};
+use baton_model::command::{ActOnNode, Command, OwnerToken};
 use baton_model::driver::{BmcTarget, DriverInfoError};
 use baton_model::endpoint::{BmcKey, Endpoint, MachineKey};
 use baton_model::env::Mono;
@@ -91,13 +91,13 @@ impl NodeActor {
                 mut changes,
             } => {
                 omit_known_registry(&mut changes, &self.shared.state.read());
-                let fence = FencingToken {
+                let token = OwnerToken {
                     session: self.shared.lease.session(),
                     epoch,
                 };
                 let act = ActOnNode {
                     node: self.id,
-                    fence,
+                    token,
                     expect,
                     changes,
                 };
@@ -502,13 +502,13 @@ impl NodeActor {
             LogEvent::TookOver { purpose } => {
                 tracing::info!(%node, purpose, "taking over the work of a former conductor");
             }
-            LogEvent::Fenced { session } => {
+            LogEvent::SessionRevoked { session } => {
                 tracing::info!(%node, %session, "closed the BMC session of the former conductor");
             }
-            LogEvent::NotFenced { session, error } => {
+            LogEvent::SessionNotRevoked { session, error } => {
                 tracing::warn!(%node, %session, error = &**error, "could not close the BMC session of the former conductor");
             }
-            LogEvent::FenceWaitEnded { session } => {
+            LogEvent::StaleWriteExpired { session } => {
                 tracing::warn!(
                     %node,
                     %session,

@@ -7,7 +7,7 @@ use crate::sync_pool::SyncPoolActor;
 use crate::testkit::{TestBmc, TestCluster, TestEnv};
 use actix::Addr;
 use baton_model::command::{
-    ActOnNode, ConductorUp, EventDone, EventOutcome, FencingToken, NodeChange, Session,
+    ActOnNode, ConductorUp, EventDone, EventOutcome, NodeChange, OwnerToken, Session,
 };
 use baton_model::endpoint::BlockPrefix;
 use baton_model::env::Mono;
@@ -178,7 +178,7 @@ impl Bench {
             .map_or(Epoch(0), |record| record.epoch);
         self.cluster.commit(Command::NodeAct(ActOnNode {
             node,
-            fence: FencingToken { session: ME, epoch },
+            token: OwnerToken { session: ME, epoch },
             expect: None,
             changes: vec![NodeChange::Power {
                 state: Some(state),

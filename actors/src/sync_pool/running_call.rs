@@ -114,7 +114,7 @@ impl RunningCall {
     async fn call(&self) -> Result<CallResponse, BmcError> {
         let (call, started) = (&self.job.call, Instant::now());
         let left = || self.budget.saturating_sub(started.elapsed());
-        if planted("no-fence") && matches!(call, Call::EndSession(_)) {
+        if planted("no-revocation") && matches!(call, Call::EndSession(_)) {
             return Ok(CallResponse::Done);
         }
         if *call == Call::LogIn {

@@ -27,7 +27,7 @@ use baton_engine::relatives::{Parent, caller_for_relatives, dependents};
 use baton_engine::work::early_end;
 use baton_model::apply::{apply, leave_backup};
 use baton_model::command::{
-    ActOnNode, Command, ConductorUp, EditNode, FencingToken, Proposal, ProposalId, Reply, Session,
+    ActOnNode, Command, ConductorUp, EditNode, OwnerToken, Proposal, ProposalId, Reply, Session,
 };
 use baton_model::env::Mono;
 use baton_model::ids::{ConductorId, Incarnation, LogIndex, NodeId, RequestId, StartCount, WallMs};
@@ -390,7 +390,7 @@ impl World {
                 let session = self.owner;
                 let result = Ok(self.commit(Command::NodeAct(ActOnNode {
                     node,
-                    fence: FencingToken { session, epoch },
+                    token: OwnerToken { session, epoch },
                     expect,
                     changes,
                 })));
@@ -591,7 +591,7 @@ impl World {
             node.maintenance,
             node.unfinished,
         );
-        let is_fenced = node.unfenced.is_none();
+        let is_revoked = node.stale_write.is_none();
         let inside = (
             machine.system(node),
             machine.agent_serves(),
@@ -603,7 +603,7 @@ impl World {
             (
                 record,
                 keys,
-                is_fenced,
+                is_revoked,
                 inside,
                 machine.connections(),
                 has_data

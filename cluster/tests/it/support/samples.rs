@@ -6,8 +6,8 @@ use baton_cluster::codec::blob::Blob;
 use baton_cluster::raft::types::{Entry, LeaderId, LogId, Membership, StoredMembership, Vote};
 use baton_model::command::{
     ActOnNode, BreakLock, ClaimEvents, Command, ConductorUp, DecideDeadLetters, Decision,
-    DeleteNode, DiscoveredNode, DrainOrder, EditNode, EventDone, EventOutcome, FencingToken,
-    LimitedWork, NodeChange, Proposal, ProposalId, Refusal, ReleaseEvents, Reply, Session,
+    DeleteNode, DiscoveredNode, DrainOrder, EditNode, EventDone, EventOutcome, LimitedWork,
+    NodeChange, OwnerToken, Proposal, ProposalId, Refusal, ReleaseEvents, Reply, Session,
 };
 use baton_model::hardware::Interfaces;
 use baton_model::ids::{
@@ -122,7 +122,7 @@ fn node() -> NodeRecord {
     node.serial = 17;
     node.revision = Revision(5);
     node.epoch = Epoch(2);
-    node.unfenced = Some(Box::new(BmcWrite {
+    node.stale_write = Some(Box::new(BmcWrite {
         session: BmcSession::Unbound,
         ..write()
     }));
@@ -241,7 +241,7 @@ fn all_changes() -> Vec<NodeChange> {
             write: write(),
         },
         NodeChange::WriteAccepted(IntentId(4)),
-        NodeChange::Fenced,
+        NodeChange::WriteRevoked,
         NodeChange::Asked {
             id: RequestId("req-7".into()),
             alone: true,
@@ -284,7 +284,7 @@ fn conductor_up() -> ConductorUp {
 }
 
 fn commands() -> Vec<Command> {
-    let fence = FencingToken {
+    let token = OwnerToken {
         session: SESSION,
         epoch: Epoch(2),
     };
@@ -306,7 +306,7 @@ fn commands() -> Vec<Command> {
         }),
         Command::NodeAct(ActOnNode {
             node: NODE,
-            fence,
+            token,
             expect: None,
             changes: all_changes(),
         }),
@@ -342,11 +342,11 @@ fn commands() -> Vec<Command> {
             drained: true,
         }),
         Command::EventsClaim(ClaimEvents {
-            session: fence.session,
+            session: token.session,
             instances: vec![OTHER],
         }),
         Command::EventsRelease(ReleaseEvents {
-            session: fence.session,
+            session: token.session,
             events: vec![(OTHER, 9)],
         }),
         Command::DeadLetters(DecideDeadLetters {
@@ -422,7 +422,7 @@ pub(crate) fn replies() -> Vec<(&'static str, Reply)> {
         Refusal::Moved {
             revision: Revision(6),
         },
-        Refusal::Fenced { epoch: Epoch(3) },
+        Refusal::StaleToken { epoch: Epoch(3) },
         Refusal::Locked { host: "c1".into() },
         Refusal::NoSuchNode,
         Refusal::SessionOver,
@@ -432,7 +432,7 @@ pub(crate) fn replies() -> Vec<(&'static str, Reply)> {
     let named = |refusal: Refusal| {
         let name = match &refusal {
             Refusal::Moved { .. } => "moved",
-            Refusal::Fenced { .. } => "fenced",
+            Refusal::StaleToken { .. } => "fenced",
             Refusal::Locked { .. } => "locked",
             Refusal::NoSuchNode => "no-such-node",
             Refusal::SessionOver => "session-over",

@@ -321,7 +321,7 @@ impl CallError {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
     /// Make a call to the BMC or the deploy agent, under the node's current epoch. The epoch is a
-    /// fencing token that increases when another conductor takes the node over.
+    /// number that increases when another conductor takes the node over.
     Call {
         /// Identifies the response.
         ticket: Ticket,
@@ -489,14 +489,14 @@ pub enum LogEvent {
     TookOver {
         purpose: &'static str,
     },
-    Fenced {
+    SessionRevoked {
         session: BmcSession,
     },
-    NotFenced {
+    SessionNotRevoked {
         session: BmcSession,
         error: Box<str>,
     },
-    FenceWaitEnded {
+    StaleWriteExpired {
         session: BmcSession,
     },
     LateResponse {

@@ -11,14 +11,14 @@
 //!   sessions of one conductor.
 //! - *Work* is an operation that holds a node's lock. An *intent* is that lock, together with a
 //!   description of the work.
-//! - The *epoch* of a node is a fencing token: changes proposed with an old epoch are refused.
+//! - The *epoch* of a node counts its owners: changes proposed with an old epoch are refused.
 //! - `level()` is the cluster's *feature level*, the version of its data format. It is raised only
 //!   when all conductors support the new level. Newer rules apply only from a given level on, so
 //!   that old and new versions of baton compute the same state.
 
 use crate::authority::authors::MEDIUM_AUTHOR;
 use crate::command::{
-    ActOnNode, BreakLock, Command, DeleteNode, DiscoveredNode, EditNode, FencingToken, NodeChange,
+    ActOnNode, BreakLock, Command, DeleteNode, DiscoveredNode, EditNode, NodeChange, OwnerToken,
     Proposal, Refusal, Reply, Session, UserAction, by,
 };
 use crate::compat::broken_lock;
@@ -362,7 +362,7 @@ impl Entry<'_> {
         let holder = intent.holder_session();
         let error = command.error(&self.state.host_of(intent.holder), &intent.kind);
         record.epoch = record.epoch.next();
-        record.unfenced = intent.write.map(Box::new).or(record.unfenced);
+        record.stale_write = intent.write.map(Box::new).or(record.stale_write);
         // The recorded power state may match the request by chance, and must not pass for a result.
         let is_power = matches!(intent.kind, IntentKind::Power { .. });
         let info =
@@ -386,7 +386,7 @@ impl Entry<'_> {
 
     fn act(&mut self, act: ActOnNode) -> Result<Reply, Refusal> {
         let mut record = self.record(act.node)?;
-        self.check_token(&record, act.fence)?;
+        self.check_token(&record, act.token)?;
         if act
             .expect
             .is_some_and(|revision| revision != record.revision)
@@ -395,7 +395,7 @@ impl Entry<'_> {
                 revision: record.revision,
             });
         }
-        let actor = (act.fence.session.conductor, act.fence.session.incarnation);
+        let actor = (act.token.session.conductor, act.token.session.incarnation);
         if record.acted != Some(actor) {
             record.acted = Some(actor);
             record.epoch = record.epoch.next();
@@ -406,7 +406,7 @@ impl Entry<'_> {
             _ => None,
         });
         self.attributed(action, |entry| {
-            entry.change_all(record, act.fence.session, act.changes)
+            entry.change_all(record, act.token.session, act.changes)
         })
     }
 
@@ -472,19 +472,19 @@ impl Entry<'_> {
         Ok(self.put(record))
     }
 
-    fn check_token(&self, record: &NodeRecord, fence: FencingToken) -> Result<(), Refusal> {
-        if !self.state.is_live(fence.session) {
+    fn check_token(&self, record: &NodeRecord, token: OwnerToken) -> Result<(), Refusal> {
+        if !self.state.is_live(token.session) {
             return Err(Refusal::SessionOver);
         }
         // A conductor that is draining (handing over its nodes) is no longer the owner of any node.
         // But it must be able to finish the work for which it holds the lock.
         let holds = record.intent.as_ref().is_some_and(|intent| {
-            intent.holder == fence.session.conductor
-                && intent.incarnation == fence.session.incarnation
+            intent.holder == token.session.conductor
+                && intent.incarnation == token.session.incarnation
         });
-        let owns = self.state.owner(record) == Some(fence.session.conductor);
-        if fence.epoch != record.epoch || !(owns || holds) {
-            return Err(Refusal::Fenced {
+        let owns = self.state.owner(record) == Some(token.session.conductor);
+        if token.epoch != record.epoch || !(owns || holds) {
+            return Err(Refusal::StaleToken {
                 epoch: record.epoch,
             });
         }
@@ -505,8 +505,8 @@ impl Entry<'_> {
                         host: self.state.host_of(held.holder),
                     });
                 }
-                if record.unfenced.is_some() && intent.write.is_some() {
-                    return Err(Refusal::Fenced {
+                if record.stale_write.is_some() && intent.write.is_some() {
+                    return Err(Refusal::StaleToken {
                         epoch: record.epoch,
                     });
                 }
@@ -527,7 +527,7 @@ impl Entry<'_> {
             NodeChange::CloseIntent(id) => match &record.intent {
                 Some(intent) if intent.id == id => record.intent = None,
                 Some(_) | None => {
-                    return Err(Refusal::Fenced {
+                    return Err(Refusal::StaleToken {
                         epoch: record.epoch,
                     });
                 }
@@ -681,21 +681,21 @@ impl Entry<'_> {
                     intent.incarnation = session.incarnation;
                     intent.epoch = record.epoch;
                     if let Some(write) = &intent.write {
-                        record.unfenced = Some(Box::new(write.clone()));
+                        record.stale_write = Some(Box::new(write.clone()));
                     }
                 }
                 Some(_) | None => {
-                    return Err(Refusal::Fenced {
+                    return Err(Refusal::StaleToken {
                         epoch: record.epoch,
                     });
                 }
             },
             NodeChange::AnnounceWrite { intent, write } => {
-                let unfenced = record.unfenced.is_some();
+                let stale_write = record.stale_write.is_some();
                 match held_by(record, session, intent) {
-                    Some(intent) if !unfenced => intent.write = Some(write),
+                    Some(intent) if !stale_write => intent.write = Some(write),
                     Some(_) | None => {
-                        return Err(Refusal::Fenced {
+                        return Err(Refusal::StaleToken {
                             epoch: record.epoch,
                         });
                     }
@@ -734,7 +734,7 @@ impl Entry<'_> {
             | NodeChange::RequireLevel(_)
             | NodeChange::Guard(_)
             | NodeChange::UserAction(_) => {}
-            NodeChange::Fenced => record.unfenced = None,
+            NodeChange::WriteRevoked => record.stale_write = None,
             NodeChange::Asked { id, alone } => {
                 if alone {
                     record.requests.clear();
@@ -982,7 +982,7 @@ pub fn leave_backup(node: &mut NodeRecord, rules: &dyn WorkRules) {
         node.target_provision_state = None;
     }
     let write = node.intent.take().and_then(|intent| intent.write);
-    node.unfenced = write.map(Box::new).or_else(|| node.unfenced.take());
+    node.stale_write = write.map(Box::new).or_else(|| node.stale_write.take());
     (node.power_state, node.target_power_state) = (None, None);
     node.power_source = None;
     node.driver_internal_info = cleanup::marked(&node.driver_internal_info, false);

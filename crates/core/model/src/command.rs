@@ -12,7 +12,7 @@
 //! - *Work* is an operation that needs exclusive use of a node, such as a deployment.
 //! - An *intent* is the lock of a node, together with a description of the work that holds the
 //!   lock.
-//! - The *epoch* of a node is a fencing number: changes proposed with an old epoch are refused.
+//! - The *epoch* of a node counts its owners: changes proposed with an old epoch are refused.
 //! - A *power event* tells Nova that a machine was powered on or off. A *dead letter* is an event
 //!   that could not be delivered.
 //! - A *correction* powers a machine on or off to restore its recorded power state.
@@ -329,10 +329,10 @@ pub struct ImportNode {
     pub inventory: Json,
 }
 
-/// The fencing token of an owner's proposal. `apply` refuses the proposal if the session no longer
+/// The token of an owner's proposal. `apply` refuses the proposal if the session no longer
 /// owns the node, or if the node's epoch has changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct FencingToken {
+pub struct OwnerToken {
     /// The session that claims to own the node.
     pub session: Session,
     /// The epoch that the proposer saw.
@@ -345,7 +345,7 @@ pub struct ActOnNode {
     /// The node.
     pub node: NodeId,
     /// The proposer's session and the epoch that it saw.
-    pub fence: FencingToken,
+    pub token: OwnerToken,
     /// The revision that the decision was based on; the changes are refused if the record has
     /// changed since. `None` if they are valid regardless of other edits.
     pub expect: Option<Revision>,
@@ -403,11 +403,11 @@ pub enum NodeChange {
     /// Take over the lock that a previous owner still holds. This increases the epoch, which
     /// invalidates the previous holder's queued BMC calls. If that holder had recorded a BMC write
     /// with `AnnounceWrite`, the write could still be in flight. The write and its BMC session
-    /// (login) are then stored in the node's `unfenced` field.
+    /// (login) are then stored in the node's `stale_write` field.
     ClaimIntent(IntentId),
     /// Record the BMC write (a command that changes the machine) that the lock holder is about to
     /// send. Refused while a write of a previous lock holder could still take effect, that is,
-    /// until `Fenced` has cleared `unfenced`.
+    /// until `WriteRevoked` has cleared `stale_write`.
     AnnounceWrite {
         /// The intent.
         intent: IntentId,
@@ -416,9 +416,9 @@ pub enum NodeChange {
     },
     /// The BMC accepted the announced write of this intent.
     WriteAccepted(IntentId),
-    /// Clear `unfenced`: a previous lock holder's BMC write can no longer take effect, because its
-    /// BMC session has ended or can do no harm any more.
-    Fenced,
+    /// Clear `stale_write`: a previous lock holder's BMC write can no longer take effect, because
+    /// its BMC session has ended or can do no harm any more.
+    WriteRevoked,
     /// Record the API request that caused these changes, so that a retry of it is not executed
     /// again.
     Asked {
@@ -743,7 +743,7 @@ pub enum Refusal {
         revision: Revision,
     },
     /// The proposer does not own the node, or its session or epoch is outdated.
-    Fenced {
+    StaleToken {
         /// The node's current epoch.
         epoch: Epoch,
     },

@@ -58,7 +58,7 @@ counted! {
     Incarnation;
     /// How often a conductor's process has been started, this start included.
     StartCount;
-    /// The fencing number of a node: changes that are proposed with an older number are refused. It
+    /// The epoch of a node: changes that are proposed with an older number are refused. It
     /// increases when a different conductor first changes the node, when a conductor takes over the
     /// node's lock, and when an administrator forcibly releases that lock.
     Epoch;

@@ -171,7 +171,7 @@ async fn a_bmc_that_restarted_is_asked_again_within_the_call() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_ended_the_session_has_fenced_the_late_command() {
+async fn whoever_ended_the_session_has_revoked_the_late_command() {
     let farm = farm(1).await;
     let (old, new, target) = (client(), client(), target_of(&farm, 0, None));
     let session = old.open_session(&target, BUDGET).await.unwrap();

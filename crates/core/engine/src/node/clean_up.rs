@@ -77,7 +77,7 @@ impl NodeCore {
     /// Returns when the next clean-up attempt is due.
     pub(super) fn clean_up_due(&self, context: Context<'_>) -> Option<Mono> {
         // The clean-up would hold the lock while it waits for the previous holder's command.
-        if self.contact.needs_fencing(&self.record) && self.quick_read_due(context).is_some() {
+        if self.contact.needs_revocation(&self.record) && self.quick_read_due(context).is_some() {
             return None;
         }
         // The cluster grants no lock while the parent or a child of the node has a firmware update.

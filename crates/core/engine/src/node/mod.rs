@@ -183,8 +183,8 @@ enum AfterCommit {
 pub struct NodeCore {
     record: Arc<NodeRecord>,
     phase: Phase,
-    /// The last power reading, the BMC session, and the progress of fencing (ending the BMC session
-    /// of a previous lock holder).
+    /// The last power reading, the BMC session, and the progress of revocation (ending the BMC
+    /// session of a previous lock holder).
     contact: Contact,
     /// When the next scheduled read is due.
     due: Mono,

@@ -107,7 +107,7 @@ impl NodeCore {
             }
             AfterCommit::Respond { caller } => out.push(Effect::accept(caller)),
             AfterCommit::Resume => {
-                self.contact.reset_fencing();
+                self.contact.reset_revocation();
                 self.begin_work(context, true, None, out);
             }
             AfterCommit::ContinueWork(work) => {
@@ -150,7 +150,7 @@ impl NodeCore {
                 Refusal::Moved { .. } => {
                     NodeError::unavailable("the node was modified concurrently")
                 }
-                Refusal::Fenced { .. } | Refusal::SessionOver | Refusal::HostTaken => {
+                Refusal::StaleToken { .. } | Refusal::SessionOver | Refusal::HostTaken => {
                     NodeError::NotOwner(None)
                 }
             };

@@ -310,7 +310,7 @@ impl NodeCore {
         let write = opening
             .first
             .zip(session)
-            .filter(|_| self.record.unfenced.is_none())
+            .filter(|_| self.record.stale_write.is_none())
             .map(|(command, session)| BmcWrite {
                 session,
                 command,

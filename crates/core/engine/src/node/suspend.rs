@@ -45,7 +45,7 @@ impl NodeCore {
             ..node.unfinished
         };
         let mut changes = Vec::from_iter(left.change(node));
-        changes.extend(self.contact.fenced_change(node));
+        changes.extend(self.contact.revocation_change(node));
         changes.push(NodeChange::CloseIntent(intent));
         self.propose(None, changes, AfterCommit::Idle, out);
         true

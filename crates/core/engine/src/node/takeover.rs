@@ -1,12 +1,11 @@
 //! Takes over an operation that another conductor has left unfinished. The node record still has
 //! that operation's *intent*: the node's lock, with a description of the operation.
 //!
-//! The node's new conductor claims the intent. The claim increases the node's epoch (a fencing
-//! token), so the cluster refuses further writes of the previous lock holder. The intent also
-//! records the last BMC command, and the BMC session in which it was sent. The new conductor ends
-//! that BMC session, so that the BMC cannot receive the command late. Only then is the operation
-//! resumed, completed by reading the machine's state, or failed with a message that states what is
-//! known.
+//! The node's new conductor claims the intent. The claim increases the node's epoch, so the cluster
+//! refuses further writes of the previous lock holder. The intent also records the last BMC
+//! command, and the BMC session in which it was sent. The new conductor ends that BMC session, so
+//! that the BMC cannot receive the command late. Only then is the operation resumed, completed by
+//! reading the machine's state, or failed with a message that states what is known.
 
 use super::{AfterCommit, NodeCore};
 use crate::interface::{Context, Effect, LogEvent};

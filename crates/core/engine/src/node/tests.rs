@@ -15,7 +15,6 @@ mod emergency;
 mod erasure;
 mod error_kinds;
 mod events;
-mod fencing;
 mod flash_guard;
 mod former_medium;
 mod handover;
@@ -36,6 +35,7 @@ mod power_events;
 mod protections;
 mod relatives;
 mod requests;
+mod revocation;
 mod rules;
 mod second_opinion;
 mod shutdown;
@@ -51,7 +51,7 @@ use crate::interface::{CallError, LogEvent, Probed};
 use crate::work::early_end;
 use baton_model::apply::apply;
 use baton_model::command::{
-    ActOnNode, Command, ConductorUp, EditNode, EventDone, EventOutcome, FencingToken, NodeChange,
+    ActOnNode, Command, ConductorUp, EditNode, EventDone, EventOutcome, NodeChange, OwnerToken,
     Proposal, ProposalId, Refusal, Reply, Session,
 };
 use baton_model::ids::{ConductorId, Incarnation, LogIndex, NodeId, RequestId, StartCount};
@@ -434,7 +434,7 @@ impl World {
         let epoch = self.record().epoch;
         self.commit(Command::NodeAct(ActOnNode {
             node: NODE,
-            fence: FencingToken { session: ME, epoch },
+            token: OwnerToken { session: ME, epoch },
             expect: None,
             changes,
         }))
@@ -526,15 +526,15 @@ impl World {
         let epoch = self.core.record().epoch;
         assert_eq!(intent.epoch, epoch, "a write of a former tenure");
         assert!(self.now < self.lease_until, "a write without a lease");
-        let unfenced = &self.record().unfenced;
+        let stale_write = &self.record().stale_write;
         let enforces_stop = matches!(intent.kind, IntentKind::Power { caller: None, .. })
             && self.context().must_be_off(self.record()).stands();
         let is_early_stop =
-            unfenced.is_some() && command == OFF && (self.core.is_urgent() || enforces_stop);
+            stale_write.is_some() && command == OFF && (self.core.is_urgent() || enforces_stop);
         if !is_early_stop {
             let write = intent.write.as_ref().expect("a write is announced");
             assert_eq!((&write.command, &write.session), (&command, session));
-            assert_eq!(*unfenced, None, "a former holder is not fenced");
+            assert_eq!(*stale_write, None, "a former holder's write is not revoked");
         }
         let result = self.command_results.pop_front().unwrap_or(Ok(()));
         if self.obeys
@@ -677,10 +677,10 @@ impl World {
                                 reason: "no leader".into(),
                             })
                         } else {
-                            let fence = FencingToken { session: ME, epoch };
+                            let token = OwnerToken { session: ME, epoch };
                             let act = ActOnNode {
                                 node: NODE,
-                                fence,
+                                token,
                                 expect,
                                 changes,
                             };

@@ -1,9 +1,9 @@
 //! What a conductor keeps in memory about its contact with a machine: the last power reading, the
-//! open BMC session, the fencing state, and the progress of a boot.
+//! open BMC session, the revocation state, and the progress of a boot.
 //!
-//! *Fencing* makes sure that the last command of a previous holder of the node's lock can no longer
-//! take effect. *Work* is an operation that holds the lock. A *ticket* is a number that matches a
-//! response to its call.
+//! *Revocation* makes sure that the last command of a previous holder of the node's lock can no
+//! longer take effect. *Work* is an operation that holds the lock. A *ticket* is a number that
+//! matches a response to its call.
 
 use super::boot_watch::BootWatch;
 use super::detectors::Detectors;
@@ -50,10 +50,10 @@ pub(crate) struct Contact {
     last_read: Option<LastRead>,
     /// A power state read in flight that nothing waits for. The next work can use its response.
     detached_read: Option<Ticket>,
-    /// The last command of the previous lock holder, if it has been fenced. Either this conductor
+    /// The last command of the previous lock holder, if it has been revoked. Either this conductor
     /// has ended the BMC session of that command, or it has waited until the command's time limit
     /// had passed.
-    fenced: Option<Box<BmcWrite>>,
+    revoked: Option<Box<BmcWrite>>,
     /// When the deploy agent sent its last heartbeat; `None` if a command has been sent since.
     pub(crate) last_heartbeat: Option<Mono>,
     /// When the last power command was sent, unless provision work has sent it.
@@ -180,26 +180,29 @@ impl Contact {
     }
 
     /// Whether a previous holder's BMC session has to be ended before any command is sent.
-    pub(crate) fn needs_fencing(&self, node: &NodeRecord) -> bool {
-        node.unfenced.is_some() && node.unfenced != self.fenced && PowerDriver::of(node).has_bmc()
+    pub(crate) fn needs_revocation(&self, node: &NodeRecord) -> bool {
+        node.stale_write.is_some()
+            && node.stale_write != self.revoked
+            && PowerDriver::of(node).has_bmc()
     }
 
-    /// Records that the previous holder is fenced. Earlier readings may be out of date.
-    pub(super) fn mark_fenced(&mut self, node: &NodeRecord) {
-        self.fenced.clone_from(&node.unfenced);
+    /// Records that the previous holder's command is revoked. Earlier readings may be out of date.
+    pub(super) fn mark_revoked(&mut self, node: &NodeRecord) {
+        self.revoked.clone_from(&node.stale_write);
         self.invalidate();
     }
 
-    /// Resets the fencing state after this conductor has taken over the node's lock. The record now
-    /// names the command of another previous holder, which has to be fenced too.
-    pub(crate) fn reset_fencing(&mut self) {
-        self.fenced = None;
+    /// Resets the revocation state after this conductor has taken over the node's lock. The record
+    /// now names the command of another previous holder, which has to be revoked too.
+    pub(crate) fn reset_revocation(&mut self) {
+        self.revoked = None;
     }
 
-    /// Returns `NodeChange::Fenced` if fencing is complete but the node record does not show that
-    /// yet.
-    pub(crate) fn fenced_change(&self, node: &NodeRecord) -> Option<NodeChange> {
-        (node.unfenced.is_some() && !self.needs_fencing(node)).then_some(NodeChange::Fenced)
+    /// Returns `NodeChange::WriteRevoked` if revocation is complete but the node record does not
+    /// show that yet.
+    pub(crate) fn revocation_change(&self, node: &NodeRecord) -> Option<NodeChange> {
+        (node.stale_write.is_some() && !self.needs_revocation(node))
+            .then_some(NodeChange::WriteRevoked)
     }
 
     /// Returns the last reading, if it is fresh enough to replace a new read.

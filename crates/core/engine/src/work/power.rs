@@ -280,7 +280,7 @@ impl WorkKind for Power {
         if self.request.is_reboot() || !is_reached {
             return Ok(self.actions(view, seen));
         }
-        let previous = view.node.unfenced.as_ref();
+        let previous = view.node.stale_write.as_ref();
         let leads_to = previous.and_then(|write| write.command.leads_to());
         let leads_elsewhere = leads_to.is_some_and(|to| PowerState::from_reading(to) != seen);
         if leads_elsewhere && read.waited < LATE_EFFECT {

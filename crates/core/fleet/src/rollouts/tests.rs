@@ -7,7 +7,7 @@ use crate::kind::{BLOCKED_AFTER, Kind as _, Step, View};
 use crate::kinds::baseline::STAGE_HOURS_MAX;
 use baton_model::apply::apply;
 use baton_model::command::{
-    ActOnNode, Command, ConductorUp, EditNode, FencingToken, NodeChange, Proposal, ProposalId,
+    ActOnNode, Command, ConductorUp, EditNode, NodeChange, OwnerToken, Proposal, ProposalId,
     Refusal, Reply, Session, by,
 };
 use baton_model::ids::{ConductorId, Incarnation, LogIndex, StartCount};
@@ -179,7 +179,7 @@ impl World {
         let (session, epoch) = (SESSION, self.state.node(node).unwrap().epoch);
         let reply = self.run(Command::NodeAct(ActOnNode {
             node,
-            fence: FencingToken { session, epoch },
+            token: OwnerToken { session, epoch },
             expect: None,
             changes,
         }));

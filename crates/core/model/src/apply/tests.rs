@@ -101,10 +101,10 @@ impl Log {
         epoch: Epoch,
         changes: Vec<NodeChange>,
     ) -> Reply {
-        let fence = FencingToken { session, epoch };
+        let token = OwnerToken { session, epoch };
         self.run(Command::NodeAct(ActOnNode {
             node,
-            fence,
+            token,
             expect: None,
             changes,
         }))
@@ -228,7 +228,7 @@ fn only_the_owner_in_its_current_session_and_epoch_may_act() {
     log.up(reborn, "one");
     let late = log.act_at(node, reborn, epoch, vec![power(PowerState::On)]);
     assert!(
-        matches!(late, Reply::Refused(Refusal::Fenced { .. })),
+        matches!(late, Reply::Refused(Refusal::StaleToken { .. })),
         "{late:?}"
     );
     assert_eq!(log.get(node).power_state, None);

@@ -103,7 +103,7 @@ pub(crate) fn check(state: &ClusterState, node: &NodeRecord) -> Result<(), Refus
             "has a firmware update. Try again when that is finished."
         } else if is_busy && flashing(node).is_some() {
             "is busy, which could interrupt a firmware update. Try again when its work is finished."
-        } else if relative.unfenced.is_some() && flashing(node).is_some() {
+        } else if relative.stale_write.is_some() && flashing(node).is_some() {
             "may still get a command of a broken lock. Request its present power state first, which cancels that command."
         } else {
             continue;

@@ -25,7 +25,7 @@ pub struct Intent {
     /// The number of the holder's session (its right to manage nodes, which expires unless
     /// renewed).
     pub incarnation: Incarnation,
-    /// The node's epoch (its fencing number) when the holder took the lock.
+    /// The node's epoch when the holder took the lock.
     pub epoch: Epoch,
     /// When the lock was taken, by the holder's wall clock; only for display.
     pub since: WallMs,

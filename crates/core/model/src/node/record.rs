@@ -148,7 +148,7 @@ pub struct NodeRecord {
     pub serial: u64,
     /// Grows with every change of this record.
     pub revision: Revision,
-    /// The fencing number: changes that are proposed with an older epoch are refused; see
+    /// Changes that are proposed with an older epoch are refused; see
     /// [`Epoch`].
     pub epoch: Epoch,
     /// The conductor that last acted as the node's owner, and the number of its cluster session at
@@ -163,7 +163,7 @@ pub struct NodeRecord {
     /// The last BMC command of a previous lock holder, which could still be in flight. Before any
     /// other command is sent, baton ends the BMC session of this one, so that it can no longer take
     /// effect.
-    pub unfenced: Option<Box<BmcWrite>>,
+    pub stale_write: Option<Box<BmcWrite>>,
     /// The host name of the conductor to which an operator has assigned (pinned) the node. That
     /// conductor owns the node as long as the conductor is up.
     pub pin: Option<Box<str>>,

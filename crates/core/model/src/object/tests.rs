@@ -6,7 +6,7 @@ use super::vif::{ports_and_groups, vif_of};
 use super::{Kind, Object, ObjectCommand, history};
 use crate::apply::apply;
 use crate::command::{
-    ActOnNode, Command, ConductorUp, EditNode, FencingToken, NodeChange, Proposal, ProposalId,
+    ActOnNode, Command, ConductorUp, EditNode, NodeChange, OwnerToken, Proposal, ProposalId,
     Refusal, Reply, Session,
 };
 use crate::ids::{ConductorId, Incarnation, LogIndex, NodeId, Revision, StartCount, WallMs};
@@ -100,7 +100,7 @@ impl World {
         let epoch = self.record(node).epoch;
         self.done(Command::NodeAct(ActOnNode {
             node,
-            fence: FencingToken { session: ME, epoch },
+            token: OwnerToken { session: ME, epoch },
             expect: None,
             changes,
         }));

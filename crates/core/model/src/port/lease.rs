@@ -21,7 +21,7 @@ pub trait OwnLease: Send + Sync {
 /// guarantees all of this:
 ///
 /// - The conductor's session is alive.
-/// - `epoch` is the node's current epoch (its fencing number).
+/// - `epoch` is the node's current epoch.
 /// - This conductor holds the node's lock.
 /// - If the call is a command, it is the one that was recorded in the lock beforehand, and no
 ///   protection of the node forbids it.

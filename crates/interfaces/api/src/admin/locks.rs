@@ -162,7 +162,7 @@ pub(super) async fn break_lock(
 }
 
 /// Breaks the lock of a node if `is_meant` returns true for the node's record. Returns the node's
-/// new epoch (its fencing token) and a warning, or `None` if there was no such lock.
+/// new epoch and a warning, or `None` if there was no such lock.
 pub(super) async fn break_current(
     admin: &Admin,
     identity: &Identity,

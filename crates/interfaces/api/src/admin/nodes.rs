@@ -1,5 +1,5 @@
 //! Details of one node that Ironic's API does not show: which conductor manages it and why, its
-//! epoch (fencing token), its lock, and when its power state was last read.
+//! epoch, its lock, and when its power state was last read.
 
 use super::AdminState;
 use super::caller::Caller;
@@ -129,7 +129,7 @@ pub(super) async fn show(
             without_route(state.conductors(), &node).map(|(host, _)| host.into()),
         ),
         unfenced_session: node
-            .unfenced
+            .stale_write
             .as_ref()
             .map(|write| write.session.to_string()),
         lock: node

@@ -164,7 +164,7 @@ impl ApiError {
             )),
             // Only commands that a conductor issues for itself can get these refusals. Commands
             // that come from API requests never do.
-            Refusal::Fenced { .. } | Refusal::SessionOver | Refusal::HostTaken => {
+            Refusal::StaleToken { .. } | Refusal::SessionOver | Refusal::HostTaken => {
                 Self::internal("Internal error: unexpected refusal.")
             }
         }

@@ -5,7 +5,7 @@ use crate::admin::{admin, admin_request};
 use crate::world::{ME, World};
 use axum::http::{Method, StatusCode};
 use baton_model::command::{
-    ActOnNode, Command, EditNode, EventDone, EventOutcome, FencingToken, NodeChange,
+    ActOnNode, Command, EditNode, EventDone, EventOutcome, NodeChange, OwnerToken,
 };
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::node::edit::NodeEdit;
@@ -361,7 +361,7 @@ async fn a_stop_is_decided_on_the_record_after_the_wait_for_nova() {
     let held = Held::new(PowerState::Off, HoldReason::Restore, WallMs(0));
     let hold = Command::NodeAct(ActOnNode {
         node,
-        fence: FencingToken { session: ME, epoch },
+        token: OwnerToken { session: ME, epoch },
         expect: None,
         changes: vec![NodeChange::Hold(held.into())],
     });

@@ -7,7 +7,7 @@ use axum::body::{Body, Bytes};
 use axum::http::{Method, Request};
 use baton_api::handle_admin_request;
 use baton_model::command::{
-    ActOnNode, Command, DeleteNode, EditNode, FencingToken, NodeChange, Reply,
+    ActOnNode, Command, DeleteNode, EditNode, NodeChange, OwnerToken, Reply,
 };
 use baton_model::ids::{LogIndex, NodeId};
 use baton_model::image_facts::ImageFacts;
@@ -508,7 +508,7 @@ async fn a_wait_outlasts_the_conductor_of_the_node_and_ends_with_the_result_of_t
     let (verb, target) = (Verb::Fail, None);
     let reply = world.cluster.apply(Command::NodeAct(ActOnNode {
         node,
-        fence: FencingToken { session, epoch },
+        token: OwnerToken { session, epoch },
         expect: None,
         changes: vec![
             NodeChange::Provision { verb, target },

@@ -7,7 +7,7 @@ use baton_api::{ApiOptions, Changes, Deps, Policy, PublicApi};
 use baton_engine::EngineRules;
 use baton_model::apply::apply;
 use baton_model::command::{
-    ActOnNode, Command, ConductorUp, FencingToken, NodeChange, Proposal, ProposalId, Reply, Session,
+    ActOnNode, Command, ConductorUp, NodeChange, OwnerToken, Proposal, ProposalId, Reply, Session,
 };
 use baton_model::env::{Clock, Entropy, Env, Mono};
 use baton_model::hardware::Enabled;
@@ -157,7 +157,7 @@ impl Cluster {
         let epoch = self.state.read().node(node).expect("the node exists").epoch;
         let reply = self.apply(Command::NodeAct(ActOnNode {
             node,
-            fence: FencingToken { session: ME, epoch },
+            token: OwnerToken { session: ME, epoch },
             expect: None,
             changes,
         }));

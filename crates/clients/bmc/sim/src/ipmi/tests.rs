@@ -285,9 +285,9 @@ fn a_closed_session_is_silent() {
 #[test]
 fn an_administrator_ends_the_session_of_another() {
     let mut bmc = bmc();
-    let mut fenced = Console::admin(&mut bmc, CipherSuite::Three);
+    let mut former = Console::admin(&mut bmc, CipherSuite::Three);
     let mut owner = Console::admin(&mut bmc, CipherSuite::Seventeen);
-    let close = Command::CloseSession(fenced.bmc_id);
+    let close = Command::CloseSession(former.bmc_id);
     assert_eq!(
         owner.request(&mut bmc, AT, close).unwrap().0,
         CompletionCode::INSUFFICIENT_PRIVILEGE,
@@ -295,13 +295,16 @@ fn an_administrator_ends_the_session_of_another() {
     );
     let raise = Command::SetPrivilege(Privilege::Administrator);
     owner.request(&mut bmc, AT, raise).unwrap();
-    fenced.request(&mut bmc, AT, raise).unwrap();
+    former.request(&mut bmc, AT, raise).unwrap();
     assert_eq!(
         owner.request(&mut bmc, AT, close).unwrap().0,
         CompletionCode::OK
     );
     let off = Command::ChassisControl(ControlAction::PowerDown);
-    assert!(fenced.request(&mut bmc, AT, off).is_none(), "it is fenced");
+    assert!(
+        former.request(&mut bmc, AT, off).is_none(),
+        "its session has ended"
+    );
     assert!(owner.is_on(&mut bmc));
     assert_eq!(
         owner.request(&mut bmc, AT, close).unwrap().0,

@@ -504,7 +504,9 @@ async fn a_command_bound_to_a_session_dies_with_it() {
         assert!(!bmc.state().sessions.contains(id));
     }
     for _ in 0..2 {
-        let error = act(PowerAction::On).await.expect_err("fenced");
+        let error = act(PowerAction::On)
+            .await
+            .expect_err("the session has ended");
         assert!(matches!(error, BmcError::SessionOver { .. }), "{error}");
     }
     assert_eq!(bmc.state().resets, ["ForceOff"]);

@@ -74,7 +74,7 @@ impl World {
         let epoch = self.state.node(node).unwrap().epoch;
         let reply = self.commit(Command::NodeAct(ActOnNode {
             node,
-            fence: FencingToken { session: ME, epoch },
+            token: OwnerToken { session: ME, epoch },
             expect: None,
             changes: vec![change],
         }));

@@ -47,10 +47,10 @@ fn locks_other(world: &mut World, kind: IntentKind, mut changes: Vec<NodeChange>
             .intent(world.context(), kind, Duration::MAX, None, None),
     );
     let epoch = world.state.node(OTHER).expect("it exists").epoch;
-    let fence = FencingToken { session: ME, epoch };
+    let token = OwnerToken { session: ME, epoch };
     let act = ActOnNode {
         node: OTHER,
-        fence,
+        token,
         expect: None,
         changes,
     };

@@ -203,13 +203,13 @@ fn only_what_another_can_finish_is_handed_over() {
                 accepted,
             }),
         );
-        let fence = FencingToken {
+        let token = OwnerToken {
             session: ME,
             epoch: world.record().epoch,
         };
         world.commit(Command::NodeAct(ActOnNode {
             node: NODE,
-            fence,
+            token,
             expect: None,
             changes: vec![open, NodeChange::LastError(None)],
         }));

@@ -63,7 +63,7 @@ fn change_parent(world: &mut World, changes: Vec<NodeChange>) {
     let epoch = world.state.node(PARENT).expect("the parent exists").epoch;
     let reply = world.commit(Command::NodeAct(ActOnNode {
         node: PARENT,
-        fence: FencingToken { session: ME, epoch },
+        token: OwnerToken { session: ME, epoch },
         expect: None,
         changes,
     }));

@@ -32,12 +32,12 @@ fn stalled_reboot(world: &mut World) -> (Ticket, Command) {
         else {
             return None;
         };
-        let (node, fence) = (NODE, FencingToken { session: ME, epoch });
+        let (node, token) = (NODE, OwnerToken { session: ME, epoch });
         Some((
             ticket,
             Command::NodeAct(ActOnNode {
                 node,
-                fence,
+                token,
                 expect,
                 changes,
             }),

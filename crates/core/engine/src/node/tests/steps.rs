@@ -436,7 +436,7 @@ fn an_abort_that_had_to_wait_stops_the_flow_after_the_step() {
         let epoch = world.record().epoch;
         world.commit(Command::NodeAct(ActOnNode {
             node: NODE,
-            fence: FencingToken { session: ME, epoch },
+            token: OwnerToken { session: ME, epoch },
             expect: None,
             changes,
         }));

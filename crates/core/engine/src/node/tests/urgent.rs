@@ -153,7 +153,7 @@ fn without_sessions_an_emergency_switches_at_once_and_undoes_a_late_start() {
             (
                 node.power_state,
                 node.is_locked(),
-                &node.unfenced,
+                &node.stale_write,
                 world.error()
             ),
             (Some(PowerState::Off), false, &None, None)
@@ -202,7 +202,7 @@ fn an_emergency_ends_when_its_repeated_power_off_shows_after_the_limit() {
     world.bmc = Ok(PowerReading::Off);
     world.advance(SECOND * 2);
     let node = world.record();
-    assert!(!node.is_locked() && node.unfenced.is_none() && world.error().is_none());
+    assert!(!node.is_locked() && node.stale_write.is_none() && world.error().is_none());
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn without_sessions_power_sync_enforces_a_stop_without_waiting() {
     world.obeys = true;
     world.request(2, EMERGENCY);
     world.advance(SECOND * 5);
-    assert!(!world.record().is_locked() && world.record().unfenced.is_some());
+    assert!(!world.record().is_locked() && world.record().stale_write.is_some());
     world.commands.clear();
     world.bmc = Ok(PowerReading::On);
     for _ in 0..200 {

@@ -19,7 +19,7 @@ use super::*;
 use crate::outbox::view::{event_view, may_send};
 use baton_model::apply::apply;
 use baton_model::command::{
-    ActOnNode, ClaimEvents, Command, ConductorUp, DrainOrder, EventDone, FencingToken, NodeChange,
+    ActOnNode, ClaimEvents, Command, ConductorUp, DrainOrder, EventDone, NodeChange, OwnerToken,
     Proposal, ProposalId, ReleaseEvents,
 };
 use baton_model::ids::{LogIndex, StartCount};
@@ -380,14 +380,14 @@ impl World {
                     Some(PowerState::On) => PowerState::Off,
                     Some(PowerState::Off | PowerState::Error) | None => PowerState::On,
                 };
-                let fence = FencingToken {
+                let token = OwnerToken {
                     session,
                     epoch: node.epoch,
                 };
                 let node = node.id;
                 self.commit(Command::NodeAct(ActOnNode {
                     node,
-                    fence,
+                    token,
                     expect: None,
                     changes: vec![NodeChange::Power {
                         state: Some(state),

@@ -233,9 +233,9 @@ impl Work {
             ));
         }
         match &mut self.state {
-            WorkState::Fencing(fencing) => {
-                let fencing = *fencing;
-                self.on_fencing_result(fencing, result, ctx)
+            WorkState::Revocation(revocation) => {
+                let revocation = *revocation;
+                self.on_revocation_result(revocation, result, ctx)
             }
             WorkState::Checking {
                 check,

@@ -32,7 +32,7 @@ impl Work {
         mut changes: Vec<NodeChange>,
         ctx: &WorkContext<'_>,
     ) -> Transition {
-        changes.extend(ctx.contact.fenced_change(ctx.node));
+        changes.extend(ctx.contact.revocation_change(ctx.node));
         changes.push(NodeChange::CloseIntent(self.intent));
         changes.extend(self.warnings.drain(..).map(NodeChange::Warning));
         if let Some(intent) = &ctx.node.intent

@@ -1,10 +1,10 @@
-//! Fencing makes sure that a late command from the previous holder of the node's lock has no
+//! Revocation makes sure that a late command from the previous holder of the node's lock has no
 //! effect. Before the new holder sends any command, it ends the BMC session of the previous holder.
 //!
 //! A conductor can be paused between deciding on a command and sending the packet, and lose the
-//! lock meanwhile. After fencing, that late command belongs to a BMC session that no longer exists,
-//! so the BMC drops it. If the BMC cannot end the session, or refuses to, the new holder waits
-//! until the time limit of the command has passed.
+//! lock meanwhile. After revocation, that late command belongs to a BMC session that no longer
+//! exists, so the BMC drops it. If the BMC cannot end the session, or refuses to, the new holder
+//! waits until the time limit of the command has passed.
 
 use super::{LEASE_POLL, Transition, Work, WorkContext, WorkState};
 use crate::interface::{CallError, LogEvent};
@@ -21,12 +21,12 @@ const WAIT_OUT_MARGIN: Duration = Duration::from_secs(5);
 
 /// The delay before a failed attempt to end a BMC session is retried, and between two reads after
 /// an [`EarlyStop`].
-const FENCING_RETRY_DELAY: Duration = Duration::from_secs(2);
+const REVOCATION_RETRY_DELAY: Duration = Duration::from_secs(2);
 
-/// The state of fencing. At `deadline`, the previous holder's command has expired and fencing is
-/// complete in any case.
+/// The state of revocation. At `deadline`, the previous holder's command has expired and revocation
+/// is complete in any case.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Fencing {
+pub(super) enum Revocation {
     /// The call that ends the BMC session is in flight.
     InFlight { ticket: Ticket, deadline: Mono },
     /// That call is made again at `at`.
@@ -46,7 +46,7 @@ pub(super) enum Fencing {
 /// machine, an emergency waits afterwards, and then checks the machine again.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct EarlyStop {
-    /// When fencing would be complete.
+    /// When revocation would be complete.
     deadline: Mono,
 }
 
@@ -60,7 +60,7 @@ fn may_stop_early(ctx: &WorkContext<'_>) -> bool {
             && must_be_off(node).stands()
 }
 
-impl Fencing {
+impl Revocation {
     pub(super) const fn deadline(self) -> Mono {
         match self {
             Self::InFlight { deadline, .. }
@@ -81,74 +81,76 @@ impl Fencing {
 }
 
 impl Work {
-    /// Starts fencing. The work (the operation that holds the lock) begins when the previous
+    /// Starts revocation. The work (the operation that holds the lock) begins when the previous
     /// holder's BMC session has been ended, or that holder's command has expired.
-    pub(super) fn start_fencing(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+    pub(super) fn start_revocation(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
         let now = ctx.now();
-        let previous = ctx.node.unfenced.as_ref();
+        let previous = ctx.node.stale_write.as_ref();
         let limit = previous.map_or(Duration::ZERO, |former| former.command.limit());
         let deadline = now + limit + WAIT_OUT_MARGIN;
-        self.advance_fencing(Fencing::Retry { at: now, deadline }, ctx)
+        self.advance_revocation(Revocation::Retry { at: now, deadline }, ctx)
     }
 
-    /// Advances fencing when the timer fires.
-    pub(super) fn advance_fencing(
+    /// Advances revocation when the timer fires.
+    pub(super) fn advance_revocation(
         &mut self,
-        fencing: Fencing,
+        revocation: Revocation,
         ctx: &mut WorkContext<'_>,
     ) -> Transition {
-        let Some(previous) = ctx.node.unfenced.clone() else {
-            return self.after_fencing(ctx);
+        let Some(previous) = ctx.node.stale_write.clone() else {
+            return self.after_revocation(ctx);
         };
         let (now, session) = (ctx.now(), previous.session);
-        let deadline = fencing.deadline();
-        let next = match fencing {
+        let deadline = revocation.deadline();
+        let next = match revocation {
             _ if deadline <= now => {
-                ctx.log(LogEvent::FenceWaitEnded { session });
-                return self.after_fencing(ctx);
+                ctx.log(LogEvent::StaleWriteExpired { session });
+                return self.after_revocation(ctx);
             }
-            Fencing::ReadDue { at, .. } if at <= now => {
+            Revocation::ReadDue { at, .. } if at <= now => {
                 let ticket = ctx.call(Call::ReadPower);
-                Fencing::Reading { ticket, deadline }
+                Revocation::Reading { ticket, deadline }
             }
-            Fencing::Retry { .. } if session == BmcSession::Unbound => {
-                Fencing::Waiting { deadline }
+            Revocation::Retry { .. } if session == BmcSession::Unbound => {
+                Revocation::Waiting { deadline }
             }
-            Fencing::Retry { at, .. } if at <= now && !self.check_lease(ctx) => Fencing::Retry {
-                at: now + LEASE_POLL,
-                deadline,
-            },
-            Fencing::Retry { at, .. } if at <= now => {
+            Revocation::Retry { at, .. } if at <= now && !self.check_lease(ctx) => {
+                Revocation::Retry {
+                    at: now + LEASE_POLL,
+                    deadline,
+                }
+            }
+            Revocation::Retry { at, .. } if at <= now => {
                 let ticket = ctx.call(Call::EndSession(session));
-                Fencing::InFlight { ticket, deadline }
+                Revocation::InFlight { ticket, deadline }
             }
             other => other,
         };
-        self.continue_fencing(next, ctx)
+        self.continue_revocation(next, ctx)
     }
 
-    fn continue_fencing(&mut self, next: Fencing, ctx: &mut WorkContext<'_>) -> Transition {
-        if let Fencing::Waiting { deadline } = next
+    fn continue_revocation(&mut self, next: Revocation, ctx: &mut WorkContext<'_>) -> Transition {
+        if let Revocation::Waiting { deadline } = next
             && may_stop_early(ctx)
             && self.early_stop.is_none()
         {
             return self.stop_early(deadline, ctx);
         }
-        self.state = WorkState::Fencing(next);
+        self.state = WorkState::Revocation(next);
         Transition::Wait
     }
 
     /// Returns to the wait after an [`EarlyStop`] if that is needed, and says whether it is. Power
     /// sync frees the lock instead, because it reads the machine again anyway.
-    pub(super) fn resume_fencing(&mut self, ctx: &mut WorkContext<'_>) -> bool {
-        let previous = ctx.node.unfenced.as_ref();
+    pub(super) fn resume_revocation(&mut self, ctx: &mut WorkContext<'_>) -> bool {
+        let previous = ctx.node.stale_write.as_ref();
         let may_start =
             previous.and_then(|write| write.command.leads_to()) == Some(PowerReading::On);
         let (Some(EarlyStop { deadline }), true) = (self.early_stop, may_start) else {
             return false;
         };
         if deadline <= ctx.now() {
-            ctx.contact.mark_fenced(ctx.node);
+            ctx.contact.mark_revoked(ctx.node);
             return false;
         }
         if Initiator::of_lock(ctx.node) == Initiator::PowerSync {
@@ -161,9 +163,9 @@ impl Work {
     }
 
     fn watch(&mut self, deadline: Mono, ctx: &WorkContext<'_>) {
-        let at = ctx.now() + FENCING_RETRY_DELAY;
+        let at = ctx.now() + REVOCATION_RETRY_DELAY;
         self.early_stop = None;
-        self.state = WorkState::Fencing(Fencing::ReadDue { at, deadline });
+        self.state = WorkState::Revocation(Revocation::ReadDue { at, deadline });
     }
 
     fn stop_early(&mut self, deadline: Mono, ctx: &mut WorkContext<'_>) -> Transition {
@@ -172,46 +174,48 @@ impl Work {
     }
 
     /// Handles the response to the call that is in flight.
-    pub(super) fn on_fencing_result(
+    pub(super) fn on_revocation_result(
         &mut self,
-        fencing: Fencing,
+        revocation: Revocation,
         result: Result<CallResponse, CallError>,
         ctx: &mut WorkContext<'_>,
     ) -> Transition {
-        let deadline = fencing.deadline();
-        if let Fencing::Reading { .. } = fencing {
+        let deadline = revocation.deadline();
+        if let Revocation::Reading { .. } = revocation {
             if matches!(result, Ok(CallResponse::Power(read)) if read.power != PowerReading::Off) {
                 return self.stop_early(deadline, ctx);
             }
             self.watch(deadline, ctx);
             return Transition::Wait;
         }
-        let Some(previous) = &ctx.node.unfenced else {
-            return self.after_fencing(ctx);
+        let Some(previous) = &ctx.node.stale_write else {
+            return self.after_revocation(ctx);
         };
         let session = previous.session.clone();
         let Err(error) = result else {
-            ctx.log(LogEvent::Fenced { session });
-            return self.after_fencing(ctx);
+            ctx.log(LogEvent::SessionRevoked { session });
+            return self.after_revocation(ctx);
         };
         let class = error.bmc().map(BmcError::class);
         if class.is_some() {
             let error = error.to_string().into();
-            ctx.log(LogEvent::NotFenced { session, error });
+            ctx.log(LogEvent::SessionNotRevoked { session, error });
         }
         let next = match class {
-            Some(ErrorClass::NeedsOperator | ErrorClass::Declined) => Fencing::Waiting { deadline },
-            Some(ErrorClass::Transient) | None => Fencing::Retry {
-                at: ctx.now() + FENCING_RETRY_DELAY,
+            Some(ErrorClass::NeedsOperator | ErrorClass::Declined) => {
+                Revocation::Waiting { deadline }
+            }
+            Some(ErrorClass::Transient) | None => Revocation::Retry {
+                at: ctx.now() + REVOCATION_RETRY_DELAY,
                 deadline,
             },
         };
-        self.continue_fencing(next, ctx)
+        self.continue_revocation(next, ctx)
     }
 
     /// Starts the work, now that the previous holder can no longer affect the machine.
-    fn after_fencing(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
-        ctx.contact.mark_fenced(ctx.node);
+    fn after_revocation(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
+        ctx.contact.mark_revoked(ctx.node);
         self.start(ctx)
     }
 }

@@ -1,6 +1,6 @@
 //! The state machine that runs every kind of *work* (an operation that holds a node's lock). It
-//! begins with *fencing*, which ends the BMC session of a previous lock holder, and ends with the
-//! Raft log entry that releases the lock. In the node record, the lock is called an *intent*.
+//! begins with *revocation*, which ends the BMC session of a previous lock holder, and ends with
+//! the Raft log entry that releases the lock. In the node record, the lock is called an *intent*.
 //!
 //! The caller of [`Work::handle`] is the *node core*, the state machine that manages one node. The
 //! function takes an event and returns what the node core has to do next ([`Transition`]). A BMC
@@ -37,7 +37,7 @@ use baton_model::node::provision::{Takeover, Verb};
 use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::port::node::{LAST_ACTIVITY, NodeError, NodeResponse};
 use call::Poll;
-use former_session::{EarlyStop, Fencing};
+use former_session::{EarlyStop, Revocation};
 use pending::PendingCommand;
 use retry::RetryWindow;
 use stall::Stall;
@@ -132,7 +132,7 @@ pub(crate) enum Transition {
 #[derive(Clone, Debug)]
 enum WorkState {
     /// Ending the BMC session that a command of a previous holder may still use.
-    Fencing(Fencing),
+    Revocation(Revocation),
     /// Repeating a call until the `WorkKind` accepts the response.
     Calling {
         call: Call,
@@ -226,7 +226,7 @@ pub(crate) struct Work {
     last_response: Option<CallResponse>,
     /// The checks that have failed without stopping the work, for the node's history.
     warnings: Vec<Box<str>>,
-    /// The progress of an emergency power-off that has not waited for fencing.
+    /// The progress of an emergency power-off that has not waited for revocation.
     early_stop: Option<EarlyStop>,
     /// The HTTP status for the caller if the work fails.
     status: u16,
@@ -330,7 +330,9 @@ impl Work {
 
     fn dispatch(&mut self, event: WorkEvent, ctx: &mut WorkContext<'_>) -> Transition {
         match event {
-            WorkEvent::Begin if ctx.contact.needs_fencing(ctx.node) => self.start_fencing(ctx),
+            WorkEvent::Begin if ctx.contact.needs_revocation(ctx.node) => {
+                self.start_revocation(ctx)
+            }
             WorkEvent::Begin => self.start(ctx),
             WorkEvent::Wake => self.wake(ctx),
             WorkEvent::Response(result) => self.on_response(result, ctx),
@@ -396,7 +398,7 @@ impl Work {
     pub(crate) const fn can_be_interrupted(&self) -> bool {
         let waits_for_bmc = match &self.state {
             WorkState::Calling { call, .. } => !matches!(call, Call::Provision(_)),
-            WorkState::Fencing(_) | WorkState::AwaitingPower { .. } => true,
+            WorkState::Revocation(_) | WorkState::AwaitingPower { .. } => true,
             WorkState::Sending { .. } | WorkState::Checking { .. } => true,
             WorkState::Paused(_, pending) => pending.is_some(),
             _ => false,
@@ -409,7 +411,7 @@ impl Work {
     /// be stopped.
     pub(crate) fn accepts_agent(&self, node: &NodeRecord) -> bool {
         match self.state {
-            WorkState::Fencing(_)
+            WorkState::Revocation(_)
             | WorkState::FinalPowerRead { .. }
             | WorkState::Closing { .. } => false,
             WorkState::AwaitingPower { .. } => self.actions.is_empty(),
@@ -420,8 +422,9 @@ impl Work {
     /// Whether the work waits for the response with this ticket.
     pub(crate) fn awaits(&self, ticket: Ticket) -> bool {
         match &self.state {
-            WorkState::Fencing(
-                Fencing::InFlight { ticket: asked, .. } | Fencing::Reading { ticket: asked, .. },
+            WorkState::Revocation(
+                Revocation::InFlight { ticket: asked, .. }
+                | Revocation::Reading { ticket: asked, .. },
             )
             | WorkState::Checking { ticket: asked, .. }
             | WorkState::Sent { ticket: asked, .. }
@@ -430,7 +433,7 @@ impl Work {
             WorkState::Calling { poll, .. } | WorkState::AwaitingPower { poll, .. } => {
                 poll.awaits(ticket)
             }
-            WorkState::Fencing(_)
+            WorkState::Revocation(_)
             | WorkState::Sending { .. }
             | WorkState::SavingAcceptance
             | WorkState::AwaitingAgent { .. }
@@ -492,13 +495,13 @@ impl Work {
 
     fn describe_state(&self, boot: Option<&BootWatch>) -> Box<str> {
         let text = match &self.state {
-            WorkState::Sending { .. } | WorkState::Fencing(_) if self.awaits_lease => {
+            WorkState::Sending { .. } | WorkState::Revocation(_) if self.awaits_lease => {
                 "the leader to renew the session of this conductor"
             }
-            WorkState::Fencing(Fencing::InFlight { .. } | Fencing::Retry { .. }) => {
+            WorkState::Revocation(Revocation::InFlight { .. } | Revocation::Retry { .. }) => {
                 "the BMC to close the session of the former conductor"
             }
-            WorkState::Fencing(_) => "the timeout of a command of the former conductor",
+            WorkState::Revocation(_) => "the timeout of a command of the former conductor",
             WorkState::Calling { reason, .. } if !reason.is_empty() => return reason.clone(),
             WorkState::Calling {
                 call: Call::Provision(call),
@@ -555,7 +558,7 @@ impl Work {
     /// Returns when the timer must fire next.
     pub(crate) fn wake_at(&self, now: Mono) -> Mono {
         let at = match &self.state {
-            WorkState::Fencing(fencing) => fencing.wake_at(),
+            WorkState::Revocation(revocation) => revocation.wake_at(),
             WorkState::Calling { poll, .. } | WorkState::AwaitingPower { poll, .. } => {
                 poll.wake_at()
             }
@@ -635,7 +638,7 @@ impl Work {
             WorkState::AwaitingRelatives(_) if ctx.is_urgent && !ctx.node.has_emergency_lock() => {
                 self.fail("an emergency power-off has replaced it", false, ctx)
             }
-            WorkState::Fencing(fencing) => self.advance_fencing(*fencing, ctx),
+            WorkState::Revocation(revocation) => self.advance_revocation(*revocation, ctx),
             WorkState::AwaitingPower { state, poll, last } if poll.is_expired(now) => {
                 self.on_power_timeout(*state, *last, ctx)
             }
@@ -692,7 +695,7 @@ impl Work {
 
     // --- Actions ---------------------------------------------------------------------------------
 
-    /// Plans the next actions from the record. Called after fencing, and each time the work has
+    /// Plans the next actions from the record. Called after revocation, and each time the work has
     /// saved its progress.
     fn start(&mut self, ctx: &mut WorkContext<'_>) -> Transition {
         let Some(intent) = &ctx.node.intent else {
@@ -748,7 +751,7 @@ impl Work {
                 };
                 Transition::Save(changes)
             }
-            Next::Done(_) if self.resume_fencing(ctx) => Transition::Wait,
+            Next::Done(_) if self.resume_revocation(ctx) => Transition::Wait,
             Next::Done(changes) => self.close(changes, ctx),
             Next::FailInDoubt(error) => self.fail_with_cause(Cause::Timeout, &error, false, ctx),
             Next::Fail(error) => self.fail_with_cause(Cause::Failure, &error, false, ctx),

@@ -1,6 +1,6 @@
 //! Sends commands to the BMC. Each command is first *announced*: it is committed to the Raft log,
 //! together with the id of an open BMC session. The command is sent only in that session, so the
-//! next holder of the node's lock can block a late command by ending the session (*fencing*).
+//! next holder of the node's lock can block a late command by ending the session (*revocation*).
 
 use super::pending::{PendingCommand, Progress};
 use super::{
@@ -175,12 +175,12 @@ impl Work {
         };
         let intent = ctx.node.intent.as_ref();
         // A BMC can reuse session ids, so the new session can have the id of the session that
-        // fencing has just ended. The previous holder's announcement would then look like ours. So
-        // an announcement counts only if the record also shows that fencing is complete.
-        let is_announced = ctx.node.unfenced.is_none()
+        // revocation has just ended. The previous holder's announcement would then look like ours.
+        // So an announcement counts only if the record also shows that revocation is complete.
+        let is_announced = ctx.node.stale_write.is_none()
             && intent.is_some_and(|intent| intent.write.as_ref() == Some(&write));
         if !is_announced && self.early_stop.is_none() {
-            let mut changes = Vec::from_iter(ctx.contact.fenced_change(ctx.node));
+            let mut changes = Vec::from_iter(ctx.contact.revocation_change(ctx.node));
             // Store the boot device so that it is set again before each start. But do not store it
             // while a ramdisk is being booted, or the ramdisk's boot device would also be set when
             // the instance starts.

@@ -30,13 +30,13 @@ fn notifications_of(log: &mut Log, seq: u64, command: Command) -> Vec<String> {
 }
 
 fn act(log: &Log, node: NodeId, changes: Vec<NodeChange>) -> Command {
-    let fence = FencingToken {
+    let token = OwnerToken {
         session: ONE,
         epoch: log.get(node).epoch,
     };
     Command::NodeAct(ActOnNode {
         node,
-        fence,
+        token,
         expect: None,
         changes,
     })

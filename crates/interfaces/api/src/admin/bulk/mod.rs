@@ -2,7 +2,7 @@
 //!
 //! `GET` previews the affected nodes. `POST` runs the action, and reports the result for each node
 //! in a line of JSON. When the client disconnects, the action is not started on any further node;
-//! only an emergency power-off and fencing continue.
+//! only an emergency power-off and a fence continue.
 
 mod conductor_hosts;
 pub(super) mod deploy;

@@ -1,4 +1,4 @@
-//! Tests of fencing, which keeps a BMC command from taking effect after its sender has lost the
+//! Tests of revocation, which keeps a BMC command from taking effect after its sender has lost the
 //! node's lock. Each command is *announced* before it is sent: the command and its BMC session are
 //! committed to the Raft log. A conductor that takes the lock over first ends that BMC session. The
 //! tests check which command is announced, in which BMC session it is sent, and which BMC session
@@ -46,7 +46,7 @@ fn the_session_of_a_former_holder_is_ended_before_its_work_is_resumed() {
     world.advance(Duration::from_secs(2));
     assert_eq!(world.ended, vec![BmcSession::Ipmi(1)]);
     assert_eq!(world.commands, vec![OFF]);
-    assert_eq!(world.record().unfenced, None);
+    assert_eq!(world.record().stale_write, None);
     assert_eq!(world.record().power_state, Some(PowerState::Off));
     assert_eq!(world.record().last_error, None);
 }
@@ -59,17 +59,17 @@ fn where_the_bmc_refuses_or_is_silent_the_limit_of_the_command_is_waited_out() {
         world.end_session_result = result;
         world.advance(OFF.limit());
         assert_eq!(world.commands, Vec::new());
-        assert!(world.record().unfenced.is_some());
+        assert!(world.record().stale_write.is_some());
         let refused = world
             .log_events
             .iter()
-            .filter(|note| matches!(note, LogEvent::NotFenced { .. }))
+            .filter(|note| matches!(note, LogEvent::SessionNotRevoked { .. }))
             .count();
         assert!(refused >= tries, "{refused} tries");
         world.advance(Duration::from_secs(10));
         assert_eq!(world.commands, vec![OFF]);
         assert_eq!(world.record().power_state, Some(PowerState::Off));
-        assert_eq!(world.record().unfenced, None);
+        assert_eq!(world.record().stale_write, None);
     }
 }
 
@@ -124,7 +124,7 @@ fn a_broken_lock_is_free_at_once_and_its_session_ended_before_the_next_write() {
     assert_eq!(record.intent, None);
     let expected = "An administrator broke the lock of one (changing node power state): it hung";
     assert_eq!(record.last_error.as_deref(), Some(expected));
-    let previous = record.unfenced.as_ref().map(|write| &write.session);
+    let previous = record.stale_write.as_ref().map(|write| &write.session);
     assert_eq!(previous, Some(&BmcSession::Ipmi(1)));
 
     world.obeys = true;
@@ -138,11 +138,11 @@ fn a_broken_lock_is_free_at_once_and_its_session_ended_before_the_next_write() {
     world.advance(Duration::from_secs(2));
     assert_eq!(world.ended, vec![BmcSession::Ipmi(1)]);
     assert_eq!(world.commands, vec![OFF]);
-    assert_eq!(world.record().unfenced, None);
+    assert_eq!(world.record().stale_write, None);
 }
 
 #[test]
-fn nothing_is_announced_by_a_stranger_or_before_the_fence() {
+fn nothing_is_announced_by_a_stranger_or_before_the_revocation() {
     let mut world = World::new(|_| {});
     world.obeys = false;
     world.power(1, PowerRequest::Off);
@@ -153,7 +153,7 @@ fn nothing_is_announced_by_a_stranger_or_before_the_fence() {
         accepted: false,
     };
     let announce = |world: &mut World, changes: Vec<NodeChange>| {
-        let fence = FencingToken {
+        let token = OwnerToken {
             session: ME,
             epoch: world.record().epoch,
         };
@@ -162,17 +162,17 @@ fn nothing_is_announced_by_a_stranger_or_before_the_fence() {
         changes.push(NodeChange::AnnounceWrite { intent, write });
         world.commit(Command::NodeAct(ActOnNode {
             node: NODE,
-            fence,
+            token,
             expect: None,
             changes,
         }))
     };
-    let refused = |reply: &Reply| matches!(reply, Reply::Refused(Refusal::Fenced { .. }));
+    let refused = |reply: &Reply| matches!(reply, Reply::Refused(Refusal::StaleToken { .. }));
     let claim = NodeChange::ClaimIntent(intent);
     assert!(refused(&announce(&mut world, vec![claim.clone()])));
     assert!(!refused(&announce(
         &mut world,
-        vec![claim, NodeChange::Fenced]
+        vec![claim, NodeChange::WriteRevoked]
     )));
     world.break_lock();
     assert!(

@@ -1,7 +1,7 @@
-//! Tests of fencing. A conductor checks its lease (its time-limited right to manage nodes) right
-//! before it sends a command to a BMC. These tests pause the conductor between the check and the
-//! sending, and resume it after other conductors have taken over its nodes. The late command must
-//! change nothing on the machine, because the BMC itself refuses it.
+//! Tests of late commands. A conductor checks its lease (its time-limited right to manage nodes)
+//! right before it sends a command to a BMC. These tests pause the conductor between the check and
+//! the sending, and resume it after other conductors have taken over its nodes. The late command
+//! must change nothing on the machine, because the BMC itself refuses it.
 
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
