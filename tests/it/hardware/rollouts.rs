@@ -143,7 +143,7 @@ fn a_rollout_outlasts_its_client_and_its_driver() {
     holds(&dev, &[]);
     baton(&dev, "rollout", 0, "1 CUSTOM_WEB paused 5 2 0 3 0");
     let mut browser = Browser::start(dev.admin(3));
-    browser.shows("operations/1", "paused3 of 5 done.*CUSTOM_WEBResume");
+    browser.shows("operations/1", "paused3 of 5 done.*CUSTOM_WEB.*Resume");
     let log = std::fs::read_to_string(&audit).expect("the audit log");
     for wanted in ["/admin/v1/rollouts/1/pause", "req-rollout-1-3-starting"] {
         assert!(log.contains(wanted), "{log}");

@@ -89,13 +89,49 @@ fn the_end_of_a_login_reaches_every_tab() {
     run_with_a_login("dashboard_logins.py", "10");
 }
 
+#[test]
+#[ignore = "needs programs"]
+fn the_dashboard_looks_old_without_its_conductor_or_a_majority() {
+    run_with_a_login("dashboard_stale.py", "10");
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn each_dialog_of_the_dashboard_does_what_it_has_said() {
+    let data = tempfile::tempdir().expect("a directory");
+    let dev = Dev::start_with(8, data.path(), &["--conductors=1", "--step-delay=50"]);
+    let tools = on_path(Path::new("keystone-manage")).expect("run scripts/setup");
+    succeeds(
+        Command::new(tools.with_file_name("python3"))
+            .arg(concat!(
+                env!("CARGO_MANIFEST_DIR"),
+                "/tests/it/scripts/dashboard_dialogs.py"
+            ))
+            .args([dev.admin(1), dev.control()].map(|port| format!("http://127.0.0.1:{port}")))
+            .arg(data.path().join("images")),
+    );
+    dev.stop();
+}
+
+#[test]
+fn a_renamed_machine_keeps_its_node_when_dev_starts_again() {
+    let data = tempfile::tempdir().expect("a directory");
+    let dev = Dev::start_with(1, data.path(), &["--conductors=1"]);
+    dev.set("sim-00000", "/name", "web");
+    dev.stop();
+    let dev = Dev::start_with(1, data.path(), &["--conductors=1"]);
+    assert_eq!(Vec::from_iter(dev.nodes(1).into_keys()), ["web"]);
+    dev.stop();
+}
+
 /// Runs a script against a cluster whose second conductor needs a login and has no Nova.
 fn run_with_a_login(script: &str, sync_interval_s: &str) {
     let data = tempfile::tempdir().expect("a directory");
-    let mut dev = Dev::start_with(
+    let mut dev = Dev::start_configured(
         4,
         data.path(),
         &["--step-delay", "300", "--sync-interval", sync_interval_s],
+        &[("BATON__ADMIN__ON_API_PORT", "true")],
     );
     let users = data.path().join("users");
     // The password is `sesame`.
@@ -127,6 +163,7 @@ fn run_with_a_login(script: &str, sync_interval_s: &str) {
         .args([2, 1].map(|one| format!("http://127.0.0.1:{}", dev.admin(one))))
         .arg(format!("file://{}/images/disk.raw", data.path().display()))
         .args([dev.control(), dev.api(2)].map(|port| format!("http://127.0.0.1:{port}")))
+        .args([1, 3].map(|conductor| dev.pid(conductor).to_string()))
         .status();
     assert!(browser.expect("Python starts").success());
     dev.stop();

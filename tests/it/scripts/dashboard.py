@@ -319,7 +319,9 @@ with sync_playwright() as playwright:
     page.get_by_role("button", name="Hold corrections").click()
     page.locator("#ask-input").fill(MARKUP)
     page.locator("#ask-yes").click()
-    expect(page.locator("#view")).to_contain_text("hold on all power corrections: " + MARKUP, timeout=20000)
+    expect(page.locator("#view")).to_contain_text(
+        re.compile("hold on all power corrections.*" + re.escape(MARKUP)), timeout=20000
+    )
     urllib.request.urlopen(
         urllib.request.Request(control + "/v1/machines/1/power", b'{"state": "off"}', method="PUT")
     ).close()
@@ -355,4 +357,5 @@ with sync_playwright() as playwright:
     print("kill", flush=True)
     sys.stdin.readline()
     expect(page.locator("#offline")).to_contain_text("conductor-2", timeout=20000)
+    expect(page.locator("#verdict")).to_have_text("No response from this conductor")
     browser.close()

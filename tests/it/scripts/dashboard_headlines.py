@@ -1,4 +1,4 @@
-"""The dashboard shows the headline of each problem unchanged.
+"""The dashboard shows the headline of each problem on one line, and its error below.
 
 Usage: dashboard_headlines.py <admin URL> <the headlines of `baton status --json`, as a JSON list>
 """
@@ -15,9 +15,14 @@ base, of_status = sys.argv[1:]
 
 
 def shows(page: Page, headline: str) -> None:
-    """Only the age of the problem may follow its headline. Backticks mark code."""
-    text = re.compile("^" + re.escape(headline.replace("`", "")) + r"( for \d[\w. ]*)?$")
-    expect(page.locator(".problems h3").filter(has_text=text)).to_have_count(1, timeout=20000)
+    """Backticks mark code."""
+    page.wait_for_function(
+        """headline => [...document.querySelectorAll('.problems li')].some((problem) => {
+          const title = problem.querySelector('h3').textContent.replace(/ · began .* ago$/, '');
+          return [title, problem.querySelector('.error')?.textContent].filter(Boolean).join(': ') === headline;
+        })""",
+        arg=headline.replace("`", ""),
+    )
 
 
 with urllib.request.urlopen(base + "/metrics", timeout=20) as response:
@@ -63,3 +68,7 @@ with sync_playwright() as playwright:
     page.reload()
     expected = [headline.replace("`", "") for headline in headlines.values()] * 2
     expect(page.locator(".problems h3")).to_have_text(expected, timeout=20000)
+
+    problems[:] = [problems[0] | {"headline": "1 conductor is read-only:" + " a long error" * 30}]
+    expect(page.locator(".problems .error")).to_have_text(str(problems[0]["headline"]), timeout=20000)
+    assert page.locator(".problems h3").evaluate("headline => headline.offsetHeight") < 30

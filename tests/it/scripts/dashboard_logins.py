@@ -11,7 +11,7 @@ from typing import Any
 
 from playwright.sync_api import Page, expect, sync_playwright
 
-base, open_base, _, _, api = sys.argv[1:]
+base, open_base, _, _, api = sys.argv[1:6]
 NODE = "sim-00002"
 # As a tab that is asleep, which gets no events and runs no timers.
 ASLEEP = """

@@ -89,13 +89,13 @@ with sync_playwright() as playwright:
     # Machines are not added unless their certificates are trusted.
     page.get_by_role("button", name="Add 4 machines").click()
     expect(panel).to_contain_text("2 of 5 done, 3 failed")
-    expect(panel.locator(".problems")).to_contain_text("certificate")
+    expect(panel.locator(".problems")).to_contain_text("accept it with “Trust the certificates”")
     assert states() == {"n0": "manageable", "n1": "manageable"}
     with page.expect_response("**/enroll/preview") as previewed:
         page.get_by_role("button", name="Preview").click()
     page.get_by_label("Trust the certificates of 2 machines").check()
     with page.expect_request("**/admin/v1/enroll") as enrolled:
-        page.get_by_role("button", name="Add 4 machines").click()
+        page.get_by_role("button", name="Add 2 machines").click()
     # With this, an emergency stop after the preview wins.
     assert (enrolled.value.post_data_json or {})["as_of"] == previewed.value.json()["as_of"]
     expect(panel).to_contain_text("4 of 5 done, 1 failed")
@@ -140,7 +140,7 @@ with sync_playwright() as playwright:
     page.get_by_role("link", name="Racks").click()
     expect(page.locator(".rack", has_text="r1")).to_contain_text(re.compile("n2.*active.*n3.*manageable"))
     page.get_by_role("link", name="Fleet").click()
-    expect(panel).to_contain_text("2 of 3 deployed, 1 failed")
+    expect(panel).to_contain_text("2 of 3 deployed, 1 skipped")
     expect(panel.locator(".problems")).to_contain_text(f"in maintenance: {MARKUP}")
     check_accessibility()
     assert states() == {"n0": "active", "n1": "manageable", "n2": "active", "n3": "manageable"}

@@ -15,7 +15,7 @@ from typing import Any
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import expect, sync_playwright
 
-base, open_base, image, control, api = sys.argv[1:]
+base, open_base, image, control, api = sys.argv[1:6]
 MARKUP = "<img src=x onerror=alert(1)>"
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f"
 IN_MENU = {"Edit", "Rescue", "Release", "Retire", "Remove"}
@@ -56,7 +56,7 @@ with sync_playwright() as playwright:
         press("Sign in")
         expect(page.locator("#whoami")).to_contain_text(name)
 
-    def act(name: str, fields: dict[str, str], question: str = "", result: str = "1 of 1") -> None:
+    def act(name: str, fields: dict[str, str], question: str = "") -> None:
         if name in IN_MENU:
             more.click()
         press(name)
@@ -65,7 +65,9 @@ with sync_playwright() as playwright:
             dialog.get_by_label(label).first.fill(text)
         check_accessibility()
         page.click("#ask-yes")
-        expect(panel).to_contain_text(re.compile(f"^{name}: {result}"))
+        if name == "Edit":
+            press("Save")
+        expect(panel).to_contain_text(re.compile(f"^{name}: 1 of 1"))
         panel.get_by_role("button", name="Close").click()
         assert dialog.locator("[type=password]").count() == 0
 
@@ -119,7 +121,12 @@ with sync_playwright() as playwright:
     expect(offered).to_contain_text(["Edit", "Retire"])
     expect(offered.filter(has_text="Remove")).to_have_count(0)
     more.click()
-    act("Edit", {"Name": "sim-00003"}, result="0 of 1.*already exists")
+    more.click()
+    press("Edit")
+    dialog.get_by_label("Name").fill("sim-00003")
+    press("Preview")
+    expect(dialog).to_contain_text("already exists")
+    press("Cancel")
     act("Edit", {"Name": "web", "Description": MARKUP, "Another field": "extra/asset", "Its text": "007"})
     expect(page).to_have_url(base + "/#/node/web")
     expect(view).to_contain_text("Description" + MARKUP)

@@ -13,7 +13,7 @@ macro_rules! files {
     };
 }
 
-static FILES: [(&str, &str, &str); 30] = files! {
+static FILES: [(&str, &str, &str); 34] = files! {
     "index.html": "text/html; charset=utf-8",
     "style.css": "text/css; charset=utf-8",
     "add.js": "text/javascript; charset=utf-8",
@@ -28,9 +28,11 @@ static FILES: [(&str, &str, &str); 30] = files! {
     "deploy.js": "text/javascript; charset=utf-8",
     "details.js": "text/javascript; charset=utf-8",
     "draw.js": "text/javascript; charset=utf-8",
+    "edit.js": "text/javascript; charset=utf-8",
     "events.js": "text/javascript; charset=utf-8",
     "firmware.js": "text/javascript; charset=utf-8",
     "fleet.js": "text/javascript; charset=utf-8",
+    "freshness.js": "text/javascript; charset=utf-8",
     "history.js": "text/javascript; charset=utf-8",
     "lifecycle.js": "text/javascript; charset=utf-8",
     "login.js": "text/javascript; charset=utf-8",
@@ -38,7 +40,9 @@ static FILES: [(&str, &str, &str); 30] = files! {
     "nodes.js": "text/javascript; charset=utf-8",
     "operations.js": "text/javascript; charset=utf-8",
     "progress.js": "text/javascript; charset=utf-8",
+    "question.js": "text/javascript; charset=utf-8",
     "racks.js": "text/javascript; charset=utf-8",
+    "recent.js": "text/javascript; charset=utf-8",
     "sensors.js": "text/javascript; charset=utf-8",
     "signin.js": "text/javascript; charset=utf-8",
     "status.js": "text/javascript; charset=utf-8",

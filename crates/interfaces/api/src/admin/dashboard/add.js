@@ -1,6 +1,6 @@
 // Adds machines from an inventory file, as `baton enroll` does: first a preview, then the enrollment.
 
-import { ask, count, el, field, heading, machines, prose, section, table } from './draw.js';
+import { ask, count, el, field, heading, machines, prose, section, table, withLabels } from './draw.js';
 import { follow, panels } from './progress.js';
 import { CARE, marked } from './status.js';
 
@@ -12,6 +12,8 @@ const ROWS_MAX = 200;
 const HEAD = [['Row'], ['Name', 'mono'], ['BMC', 'mono'], ['Protocol'], ['Rack'], ['Result', 'wrap wide']];
 const ACTIONS = { create: 'new', update: 'to update', unchanged: 'unchanged', error: 'with errors' };
 const PROTOCOLS = { redfish: 'Redfish', ipmi: 'IPMI' };
+/** The controls that stand for options of `baton enroll`. */
+const LABELS = { '--username': 'BMC user', '--retry-logins': 'Retry logins that a BMC has refused', '--trust': 'Trust the certificates' };
 
 const onlyAdmins = () => el('p', { class: 'none unless-admin' }, 'Sign in as an administrator to add machines.');
 
@@ -31,7 +33,14 @@ const note = (...words) => el('p', { class: 'none' }, ...words);
 const more = (all) => all.length > ROWS_MAX && note(`and ${count(all.length - ROWS_MAX)} more`);
 
 const row = (one) => [one.place, one.node === one.place ? '–' : one.node, one.bmc || '–', PROTOCOLS[one.protocol] ?? '–', one.rack ?? '–',
-  one.action === 'error' ? marked(CARE[3], prose(one.error)) : marked(CARE[0], prose([ACTIONS[one.action], (one.differences ?? one.changes)?.join(', '), one.warning].filter(Boolean).join('; ')))];
+  one.action === 'error' ? marked(CARE[3], prose(withLabels(one.error, LABELS))) : marked(CARE[0], prose([ACTIONS[one.action], (one.differences ?? one.changes)?.join(', '), one.warning].filter(Boolean).join('; ')))];
+
+/** Without a change, the enrollment only logs in to each BMC, and finishes what an earlier one has left. */
+const submitButton = (created, updated, unchanged) => {
+  if (created + updated === 0) return ['There is nothing to add or to update.', el('button', {}, `Check ${machines(unchanged)} again`)];
+  const both = `Add ${count(created)} and update ${machines(updated)}`;
+  return el('button', { class: 'primary' }, created && updated ? both : `${created ? 'Add' : 'Update'} ${machines(created + updated)}`);
+};
 
 const preview = ({ format, warnings, machines: all }, enroll) => {
   const having = (action) => all.filter((one) => one.action === action);
@@ -51,8 +60,8 @@ const preview = ({ format, warnings, machines: all }, enroll) => {
       el('div', { class: 'rows', tabindex: 0 }, table([['BMC', 'mono'], ['Subject', 'wrap'], ['SHA-256', 'mono']],
         unknown.slice(0, ROWS_MAX).map(({ bmc, certificate }) => [bmc, certificate.subject, certificate.sha256])), more(unknown)),
       el('label', { class: 'check' }, trust, `Trust the certificates of ${machines(unknown.length)}, and accept no others from now on. Without this, they are not added.`)),
-    good.length > 0 && el('div', { class: 'submit' }, el('button', { class: 'primary' }, `Add ${machines(good.length)}`),
-      bad.length > 0 && 'Rows with errors are left out. Correct them, and add the file again.'));
+    good.length > 0 && el('div', { class: 'submit' }, submitButton(having('create').length, having('update').length, having('unchanged').length),
+      bad.length > 0 && ' Rows with errors are left out. Correct them, and add the file again.'));
 };
 
 export const add = ({ root }) => {
@@ -83,7 +92,7 @@ export const add = ({ root }) => {
         // Each retry brings the BMC closer to locking the account.
         retry.checked = false;
         const next = el('a', { href: '#/fleet' }, 'Select machines in the fleet to deploy them');
-        follow({ title: 'Add machines', next, hasNodes: false }, '/admin/v1/enroll', { ...body, trust, as_of: planned.as_of }, total);
+        follow({ title: 'Add machines', next, hasNodes: false, labels: LABELS }, '/admin/v1/enroll', { ...body, trust, as_of: planned.as_of }, total);
       });
     } catch (error) {
       content = section('Preview', null, note(el('span', { class: 'bad-text', role: 'alert' }, prose(error.message))));

@@ -1,12 +1,13 @@
 // The dashboard: which view is shown, and when it is drawn anew.
 
-import { $, NEEDS_LOGIN, ask, count, el, offline } from './draw.js';
+import { $, NEEDS_LOGIN, ask } from './draw.js';
 import { add } from './add.js';
 import { attention } from './attention.js';
 import { baselines } from './baselines.js';
 import { cluster } from './cluster.js';
 import { bmcEvents } from './events.js';
 import { fleet } from './fleet.js';
+import { needsLogin, noteError, responded } from './freshness.js';
 import { currentLogin, forgetEnd, lastEnd } from './login.js';
 import { machine } from './machine.js';
 import { operations } from './operations.js';
@@ -18,8 +19,9 @@ const EVERY_MS = 2000;
 const VIEWS = { '': attention, fleet, racks, operations, baselines, cluster, add, events: bmcEvents, node: machine };
 
 let view = null;
-let others = [];
 let running = false;
+/** The views whose refresh has not ended. */
+const refreshing = new Set();
 
 /** `#/fleet?select=state=active` as the name of a view, what is behind it, and its parameters. */
 const place = () => {
@@ -43,6 +45,7 @@ const showSite = (site) => {
 const open = () => {
   const { name, rest, query } = place();
   view?.close?.();
+  noteError('view', null);
   showTitle();
   $('select').value = query.get('select') ?? '';
   for (const link of document.querySelectorAll('nav a')) {
@@ -55,23 +58,22 @@ const open = () => {
   refresh();
 };
 
-const verdict = (members) => {
-  const up = members.members.filter((one) => one.status === 'up').length;
-  const leader = members.members.find((one) => one.leader);
-  const all = members.members.length;
-  $('dot').className = `dot ${!leader ? 'bad' : up < all || members.nodes_without_conductor > 0 ? 'warn' : 'good'}`;
-  $('verdict').replaceChildren(
-    el('b', {}, leader ? `${up} of ${all} conductors up` : `${all} conductors`),
-    leader ? '' : ' · no leader: nothing can be changed',
-    members.nodes_without_conductor > 0 ? ` · ${count(members.nodes_without_conductor)} nodes have no conductor` : '');
+/** The header does not wait for this: without a majority, some requests of a view only time out. */
+const refreshView = async (shown, members, summary) => {
+  if (refreshing.has(shown)) return;
+  refreshing.add(shown);
+  let failure = null;
+  try {
+    await shown.refresh?.(members, summary);
+  } catch (error) {
+    if (error.status !== 401) failure = error;
+  }
+  refreshing.delete(shown);
+  if (shown === view) noteError('view', failure);
 };
 
-/** The pages of other conductors. One that listens on all addresses is at the address that the conductors have for each other. */
-const elsewhere = () => others.map((one) => {
-  const host = one.address?.replace(/:\d+$/, '') ?? '';
-  const page = one.page?.replace('//0.0.0.0:', `//${host}:`).replace('//[::]:', `//${host}:`);
-  return [' ', page && page !== location.origin ? el('a', { href: `${page}/${location.hash}` }, one.host) : one.host];
-});
+/** The URLs of the conductors' APIs, if this page is on the port of one. */
+const apiUrls = async () => (location.pathname.startsWith('/dashboard') ? (await ask('/admin/v1/endpoints')).conductors : null);
 
 const refresh = async () => {
   if (running || (document.hidden && !currentLogin())) return;
@@ -90,22 +92,13 @@ const refresh = async () => {
       open();
       return;
     }
-    const [members, summary] = await Promise.all([ask('/admin/v1/members'), ask('/admin/v1/summary'), showUser()]);
+    const [members, summary, urls] = await Promise.all([ask('/admin/v1/members'), ask('/admin/v1/summary'), apiUrls(), showUser()]);
     // At each refresh, because a forwarded port can lead to another site later.
     showSite(summary.site ?? '');
-    others = members.members.filter((one) => one.id !== members.me && one.status && one.status !== 'down');
-    verdict(members);
-    await shown.refresh?.(members, summary);
-    offline();
+    responded(members, urls);
+    if (shown === view) refreshView(shown, members, summary);
   } catch (error) {
-    if (error.status === 401) {
-      $('dot').className = 'dot';
-      $('verdict').textContent = 'Not signed in';
-      offline();
-      return;
-    }
-    $('dot').className = 'dot bad';
-    offline(`${error.message}. The data may be stale. Retrying. Other conductors:`, elsewhere());
+    if (error.status === 401) needsLogin(); else noteError('header', error);
   } finally {
     running = false;
     if (shown !== view) refresh();

@@ -2,14 +2,16 @@
 // @ts-check
 
 /** @import { BulkPreview, BulkRequest, BulkSummary } from 'admin-api' */
+/** @import { BoundRequest } from './question.js' */
 /** @import { Role } from './user.js' */
 
 import { get } from './api.js';
-import { capitalized, confirm, count, el, machines, trouble } from './draw.js';
+import { capitalized, count, el, machines } from './draw.js';
+import { EDIT } from './edit.js';
 import { LIFECYCLE } from './lifecycle.js';
 import { follow } from './progress.js';
+import { NAMES, confirmMachines, listed, paragraphs } from './question.js';
 
-const NAMES = 20;
 /** The defaults of `BulkRequest`. */
 export const [AT_ONCE, FAILURES] = [50, 5];
 /** The actions that stop running systems at that pace. A deployment has fields for its own. */
@@ -23,11 +25,12 @@ const NO_SHUTDOWN = 'The operating system is not shut down, so unsaved data is l
 
 /**
  * Adds `fields` to the dialog of an action. `submit` is called if the user agrees.
- * @typedef {(plan: BulkPreview, select: string) => { fields: (Node | string)[], submit: (send: Send) => Promise<void> }} Form
+ * @typedef {{ fields: (Node | string)[], yes?: string, submit: (send: Send, request: BoundRequest) => Promise<void> }} Fields
+ * @typedef {(plan: BulkPreview, select: string) => Promise<Fields>} Form
  */
 
 /**
- * @typedef {{ title: string, note?: string, yes?: string, did?: string, first?: string }} Texts
+ * @typedef {{ title: string, note?: string, yes?: string, did?: string, first?: string, labels?: Record<string, string> }} Texts
  * @typedef {Texts & { name: string, role: Role, needsReason?: boolean, isPaced?: boolean, form?: Form, query?: Query } & Dangers} Action
  * @typedef {(fields: Partial<BulkRequest>) => string} Query
  * @typedef {{ isEmergency?: boolean, destroys?: boolean }} Dangers
@@ -50,6 +53,7 @@ export const ACTIONS = [
   { name: 'set-maintenance', title: 'Set maintenance', role: 'power', needsReason: true },
   { name: 'end-maintenance', title: 'End maintenance', role: 'power' },
   { name: 'sync', title: 'Read power state', role: 'admin', did: 'requested' },
+  EDIT,
   ...LIFECYCLE,
   {
     name: 'emergency-off',
@@ -74,28 +78,24 @@ export const ACTIONS = [
 export const classes = (action) => `for-${action.role}${action.destroys || action.isEmergency ? ' danger' : ''}`;
 
 /**
- * `3 machines: a, b, c.`
- * @param {string[]} names
- */
-export const listed = (names, total = names.length) =>
-  `${machines(total)}: ${names.slice(0, NAMES).join(', ')}${total > NAMES ? ` and ${count(total - NAMES)} more` : ''}.`;
-
-/**
  * The selector for these nodes. The last comma keeps a single name from including a machine in maintenance.
  * @param {string[]} names
  */
 export const selector = (names) => `${names.join(',')},`;
 
 /**
- * How many machines in use go down at once, and what stops the action.
- * @type {(plan: BulkPreview, atOnce: number, failures: number) => string}
+ * What stops an action on `total` machines that tolerates this many failures.
+ * @type {(failures: number, total: number) => string}
  */
-export const pace = ({ active, matching }, atOnce, failures) => {
-  if (active === 0 || matching < 2) return '';
-  const limit = `It stops after ${count(failures + 1)} ${failures ? 'failures' : 'failure'}.`;
-  const end = failures + 1 >= matching ? 'No number of failures stops it.' : limit;
-  return `Of ${machines(active)} in use, up to ${count(Math.min(active, atOnce))} can be down at once. ${end}`;
-};
+export const failureRule = (failures, total) =>
+  failures + 1 >= total ? 'No number of failures stops it.' : `It stops after ${count(failures + 1)} ${failures ? 'failures' : 'failure'}.`;
+
+/**
+ * How many machines in use go down at once.
+ * @type {(plan: BulkPreview, atOnce: number) => string}
+ */
+export const outage = ({ active }, atOnce) =>
+  `Of ${machines(active)} in use, up to ${count(Math.min(active, atOnce))} can be down at once.`;
 
 /** @type {(plan: BulkPreview) => string[]} */
 export const effects = (plan) =>
@@ -105,63 +105,74 @@ export const effects = (plan) =>
 const question = (plan, { name, note, isPaced }) => {
   const counts = { active: plan.active, protected: plan.protected, 'in maintenance': plan.in_maintenance, locked: plan.locked };
   const special = Object.entries(counts).flatMap(([word, n]) => (n > 0 ? `${count(n)} ${word}` : []));
-  return [
-    listed(plan.names, plan.matching),
+  const hasPace = STOPPING.includes(name) && plan.active > 0 && plan.matching > 1;
+  return paragraphs([
     special.length > 0 && el('b', {}, `Of these: ${special.join(', ')}.`),
     plan.skipped > 0 && `Skipped because they are in maintenance or leak: ${count(plan.skipped)}.`,
     note,
     isPaced && 'Starts are paced for each rack.',
-    STOPPING.includes(name) && pace(plan, AT_ONCE, FAILURES),
+    hasPace && `${outage(plan, AT_ONCE)} ${failureRule(FAILURES, plan.matching)}`,
     // Those of a deployment depend on its form.
     ...(name === 'deploy' ? [] : effects(plan)),
     ...(plan.refusals ?? []).map(({ cause, nodes }) => `This will fail for ${listed(nodes)} ${capitalized(cause)}`),
-  ]
-    .filter(Boolean)
-    .map((line) => el('p', {}, line));
+  ]);
 };
 
 /**
- * Asks for confirmation, and runs the action.
- * @param {Action} action
- * @param {string} select
- * @param {(() => void) | null} onStart Called if the user agrees.
- * @param {Set<string>} chosen The names that were selected one by one, if any.
+ * The preview of an action. `chosen` has the names that were selected one by one, if any.
+ * @type {(action: string, select: string, chosen: Set<string>) => Promise<BulkPreview>}
  */
-export const run = async (action, select, onStart, chosen = new Set()) => {
-  const { name, title, needsReason, isEmergency, yes = title } = action;
-  const preview = get('/admin/v1/bulk/{action}', { path: { action: name }, query: { select, limit: NAMES + chosen.size } });
-  const plan = await preview.catch((error) => trouble(error.message));
-  if (!plan) return undefined;
+const preview = async (action, select, chosen) => {
+  const plan = await get('/admin/v1/bulk/{action}', { path: { action }, query: { select, limit: NAMES + chosen.size } });
   if (plan.matching === 0) {
-    return trouble(
+    throw new Error(
       plan.skipped ? 'All selected machines are in maintenance. End it, or type the name of a machine to include it.' : 'No node matches.',
     );
   }
   // A name can also be the BMC address of another node.
-  const other = chosen.size > 0 && plan.names.find((one) => !chosen.has(one));
-  if (other) return trouble(`The selected names also match ${other}. Rename one of the nodes.`);
-  const form = action.form?.(plan, select);
-  const agreed = await confirm(`${title}?`, [...question(plan, action), ...(form?.fields ?? [])], yes, Boolean(needsReason));
-  if (!agreed) return undefined;
-  onStart?.();
-  /** @type {BulkRequest} */
-  const body = {
-    select,
-    digest: isEmergency ? undefined : plan.digest,
-    as_of: plan.as_of,
-    reason: needsReason ? agreed : undefined,
-  };
-  /** @type {Send} */
-  const send = (fields, warning) => {
-    const path = `/admin/v1/bulk/${name}${action.query?.(fields ?? {}) ?? ''}`;
-    return follow({ ...action, warning }, path, { ...body, ...fields }, plan.matching);
-  };
-  return form ? form.submit(send) : send();
+  const other = chosen.size > 0 && plan.names.find((name) => !chosen.has(name));
+  if (other) throw new Error(`The selected names also match ${other}. Rename one of the nodes.`);
+  return plan;
 };
+
+/**
+ * Asks for confirmation, and runs the action.
+ * @type {(action: Action, select: string, chosen?: Set<string>) => Promise<void>}
+ */
+export const run = (action, select, chosen = new Set()) => {
+  const { name, title, needsReason, isEmergency, yes = title } = action;
+  return confirmMachines({ path: `/admin/v1/bulk/${name}`, select, isEmergency }, preview(name, select, chosen), async (plan) => {
+    const form = await action.form?.(plan, select);
+    return {
+      title: `${title}?`,
+      content: [...question(plan, action), ...(form?.fields ?? [])],
+      yes: form?.yes ?? yes,
+      asksFor: needsReason,
+      submit(request, answer) {
+        /** @type {Send} */
+        const send = (fields = {}, warning = undefined) =>
+          request({ as_of: plan.as_of, reason: needsReason ? answer : undefined, ...fields }, (path, body) =>
+            follow({ ...action, warning }, path + (action.query?.(fields) ?? ''), body, plan.matching),
+          );
+        return form ? form.submit(send, request) : send();
+      },
+    };
+  });
+};
+
+/** @type {(select: string, chosen: Set<string>) => Promise<void>} */
+export const setRack = (select, chosen) =>
+  confirmMachines({ path: '/admin/v1/racks/assign', select }, preview(EDIT.name, select, chosen), () => ({
+    title: 'Set the rack?',
+    content: [],
+    yes: 'Set rack',
+    asksFor: 'Rack',
+    submit: (request, rack) => request({ rack }),
+  }));
 
 /**
  * A button that runs an action on these machines.
  * @type {(action: Action, select: string) => HTMLElement}
  */
 export const actionButton = (action, select) =>
-  el('button', { type: 'button', class: classes(action), onclick: () => run(action, select, null) }, action.title);
+  el('button', { type: 'button', class: classes(action), onclick: () => run(action, select) }, action.title);

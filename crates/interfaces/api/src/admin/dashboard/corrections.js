@@ -1,7 +1,7 @@
 // Power corrections: their state, and the buttons that hold, resume and accept them.
 
-import { listed } from './bulk.js';
 import { ask, confirm, count, el, section, trouble } from './draw.js';
+import { confirmMachines, paragraphs } from './question.js';
 
 const PATH = '/admin/v1/corrections';
 const SKIPPED_SHOWN = 5;
@@ -13,16 +13,20 @@ const DECISIONS = {
 
 const button = (text, act) => el('button', { type: 'button', onclick: () => act().catch((error) => trouble(error.message)) }, text);
 
-const decide = async (verb, select) => {
+const decide = (verb, select) => {
   const { title, effect } = DECISIONS[verb];
-  const { names, skipped, ends_hold: endsHold } = await ask(`${PATH}/${verb}`, 'POST', { select, dry_run: true });
-  const text = [
-    names.length > 0 ? `${listed(names)} ${effect}` : `There is no machine to ${verb}.`,
-    endsHold && 'The hold on all corrections ends.',
-    ...skipped.slice(0, SKIPPED_SHOWN).map(({ name, why }) => `Skipped ${name}: ${why}.`),
-    skipped.length > SKIPPED_SHOWN && `${count(skipped.length - SKIPPED_SHOWN)} more are skipped.`,
-  ];
-  if (await confirm(`${title}?`, text.filter(Boolean).map((line) => el('p', {}, line)), title)) await ask(`${PATH}/${verb}`, 'POST', { select });
+  const path = `${PATH}/${verb}`;
+  return confirmMachines({ path, select }, ask(path, 'POST', { select, dry_run: true }), ({ names, skipped, ends_hold: endsHold }) => ({
+    title: `${title}?`,
+    content: paragraphs([
+      names.length > 0 ? effect : `There is no machine to ${verb}.`,
+      endsHold && 'The hold on all corrections ends.',
+      ...skipped.slice(0, SKIPPED_SHOWN).map(({ name, why }) => `Skipped ${name}: ${why}.`),
+      skipped.length > SKIPPED_SHOWN && `${count(skipped.length - SKIPPED_SHOWN)} more are skipped.`,
+    ]),
+    yes: title,
+    submit: (request) => request(),
+  }));
 };
 
 const hold = async () => {

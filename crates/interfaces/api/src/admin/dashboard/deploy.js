@@ -5,8 +5,10 @@
 /** @import { Action, Form, Send } from './bulk.js' */
 
 import { get } from './api.js';
-import { AT_ONCE, effects, FAILURES, listed, pace } from './bulk.js';
+import { AT_ONCE, effects, FAILURES, failureRule, outage } from './bulk.js';
 import { ask, confirm, count, el, field, machines, table, trouble } from './draw.js';
+import { listed } from './question.js';
+import { recentFields, remember } from './recent.js';
 import { hasRole } from './user.js';
 
 /** `MACHINES_MAX` in crates/core/model/src/rollout.rs. */
@@ -16,12 +18,6 @@ const WAIT_MINUTES = 20;
 const IN_TAB = 'This deployment needs the tab to stay open, and does not begin with one machine of each model.';
 const ONLY_ADMINS = 'The cluster runs deployments by itself only for administrators.';
 const YES = 'Erase and deploy';
-const RECENT_MAX = 10;
-/** The names of the two lists in `localStorage`. */
-const [IMAGES, KEYS] = ['recent-images', 'recent-keys'];
-/** A URL with a user, a query or a fragment can contain a password or a signature. `@sha256:` is the digest of an OCI image. */
-const SECRET = /[?#]|@(?!sha\d+:[\da-f]+$)/;
-const PUBLIC_KEY = /^(ssh|ecdsa|sk)-\S+\s+AAAA/;
 const TEXT = { autocomplete: 'off', spellcheck: 'false' };
 
 // They keep their values, because a deployment is often repeated: after a correction, or for the next rack.
@@ -43,67 +39,8 @@ const firstBoot = el('select', {}, [
 ]);
 const userData = el('textarea', { ...TEXT, rows: 2, placeholder: '#cloud-config, a script, or JSON for Ignition' });
 
-/**
- * The entries of a list, newest first. An entry is an image and its checksum, or the keys of one deployment.
- * @type {(list: string) => string[][]}
- */
-const recent = (list) => JSON.parse(localStorage.getItem(list) ?? '[]');
-
-/** @type {(list: string, entry: string[], isSame: (other: string[]) => boolean) => void} */
-const store = (list, entry, isSame) => {
-  const entries = [entry, ...recent(list).filter((other) => !isSame(other))];
-  localStorage.setItem(list, JSON.stringify(entries.slice(0, RECENT_MAX)));
-};
-
-/** @type {(source: string[], lines: string[]) => void} */
-const remember = (source, lines) => {
-  if (!source.some((url) => SECRET.test(url))) store(IMAGES, source, ([url]) => url === source[0]);
-  if (lines.every((line) => PUBLIC_KEY.test(line))) store(KEYS, lines, (other) => String(other) === String(lines));
-};
-
-/** @type {(label: string, list: string, text: (entry: string[]) => string, fill: (entry: string[]) => void) => HTMLElement[]} */
-const recentField = (label, list, text, fill) => {
-  const entries = recent(list);
-  const options = ['Choose…', ...entries.map(text)].map((one) => el('option', {}, one));
-  const select = el('select', { onchange: () => select.selectedIndex > 0 && fill(entries[select.selectedIndex - 1]) }, options);
-  return entries.length > 0 ? [field(label, select)] : [];
-};
-
-/** @param {string} line */
-const keyName = (line) => {
-  const [type, key, ...comment] = line.split(/\s+/);
-  return `${comment.join(' ') || type} (…${key.slice(-8)})`;
-};
-
-const recentFields = () => {
-  const fields = [
-    ...recentField(
-      'Recent images',
-      IMAGES,
-      ([url]) => `${url.split('/').at(-1)} (${url})`,
-      (source) => ([image.value, checksum.value] = source),
-    ),
-    ...recentField(
-      'Recent keys',
-      KEYS,
-      (lines) => lines.map(keyName).join(', '),
-      (lines) => {
-        keys.value = lines.join('\n');
-        keys.setCustomValidity('');
-      },
-    ),
-  ];
-  const forget = () => {
-    for (const list of [IMAGES, KEYS]) localStorage.removeItem(list);
-    root.remove();
-    image.focus();
-  };
-  const root = el('div', { class: 'recent' }, fields, el('button', { type: 'button', onclick: forget }, 'Forget all'));
-  return fields.length > 0 ? root : '';
-};
-
 /** @type {(input: HTMLInputElement, text: string, isShown: boolean) => HTMLElement | string} */
-const checkBox = (input, text, isShown) => (isShown ? el('label', { class: 'check' }, input, text) : '');
+const choice = (input, text, isShown) => (isShown ? el('label', { class: 'check' }, input, text) : '');
 
 /** @type {(preview: DeployPreview, total: number) => (HTMLElement | string)[]} */
 const previewOf = ({ machines: plans, warnings, raid }, total) => [
@@ -153,72 +90,99 @@ const acceptsUserData = async (text) => {
   return warnings.length === 0 || confirm('Deploy with this user data?', shown, YES);
 };
 
+const mode = (checked = false) => el('input', { type: 'radio', name: 'mode', required: true, checked });
+
+/**
+ * The controls whose values depend on the machines.
+ * @param {BulkPreview} plan
+ */
+const newChoices = (plan) => ({
+  leave: mode(plan.active < plan.matching),
+  keepData: mode(),
+  overwrite: mode(),
+  canary: el('input', { type: 'checkbox', checked: true }),
+  wait: el('input', { type: 'checkbox', checked: true }),
+  atOnce: el('input', { type: 'number', min: 1, placeholder: `${AT_ONCE}, and more after the first success` }),
+  failures: el('input', { type: 'number', min: 0 }),
+});
+
+/**
+ * The choices of a deployment that has not begun, as after a mistyped image. Other machines must not inherit its mode.
+ * @type {{ target: string, choices: ReturnType<typeof newChoices> } | null}
+ */
+let unfinished = null;
+
 /** @type {Form} */
-const form = (plan, select) => {
-  // Required if the action would refuse every machine without it.
-  const overwrite = el('input', { type: 'checkbox', required: plan.active === plan.matching });
-  const canary = el('input', { type: 'checkbox', checked: true });
-  const wait = el('input', { type: 'checkbox', checked: true });
+const form = async (plan, select) => {
+  const target = JSON.stringify([select, plan.names, plan.matching, plan.active]);
+  const choices = unfinished?.target === target ? unfinished.choices : newChoices(plan);
+  const { leave, keepData, overwrite, canary, wait, atOnce, failures } = choices;
   const obstacle = whyNoRollout(plan);
-  const keepData = el('input', { type: 'checkbox' });
-  const atOnce = el('input', { type: 'number', min: 1, placeholder: `${AT_ONCE}, and more after the first success` });
-  const failures = el('input', { type: 'number', min: 0 });
-  const [effect, plans, summary] = [el('div', {}), el('div', {}), el('p', { class: 'warning', role: 'status' })];
-  const hasCanary = () => canary.checked && !obstacle;
-  const usualFailures = () => (hasCanary() ? 0 : FAILURES);
+  const effect = el('div', {});
+  const plans = el('div', {});
+  const summary = el('p', { class: 'warning', role: 'status' });
+  const usualFailures = () => (canary.checked && !obstacle ? 0 : FAILURES);
   const replaces = () => overwrite.checked || keepData.checked;
-  /** @param {BulkPreview} shown */
-  const drawPlans = (shown) => {
+  const yes = () => (keepData.checked ? 'Reinstall' : YES);
+  const drawPlans = async () => {
+    const query = { select, limit: plan.names.length, keep_data: true };
+    const kept = keepData.checked && (await get('/admin/v1/bulk/{action}', { path: { action: 'deploy' }, query }));
+    const shown = (keepData.checked && kept) || plan;
     effect.replaceChildren(...effects(shown).map((line) => el('p', {}, line)));
     plans.replaceChildren(...(shown.deploy ? previewOf(shown.deploy, plan.matching) : []));
   };
-  const drawPace = () => {
+  const drawSummary = () => {
     failures.placeholder = String(usualFailures());
-    const limits = replaces() ? pace(plan, Number(atOnce.value || AT_ONCE), Number(failures.value || usualFailures())) : '';
-    const loss = keepData.checked ? 'This destroys the systems of these machines.' : 'This destroys data on the disks of these machines.';
-    summary.textContent = `${loss} ${limits}`;
-    const yes = summary.closest('dialog')?.querySelector('#ask-yes');
-    if (yes) yes.textContent = keepData.checked ? 'Reinstall' : YES;
+    const sentences = [
+      keepData.checked ? 'This destroys the systems of these machines.' : 'This destroys data on the disks of these machines.',
+      plan.matching > 1 && replaces() && outage(plan, Number(atOnce.value || AT_ONCE)),
+      plan.matching > 1 && failureRule(Number(failures.value || usualFailures()), plan.matching),
+    ];
+    summary.textContent = sentences.filter(Boolean).join(' ');
+    const button = summary.closest('dialog')?.querySelector('#ask-yes');
+    if (button) button.textContent = yes();
   };
-  for (const input of [atOnce, failures, canary]) input.oninput = drawPace;
-  /** The two ways to replace a system exclude each other. Each begins with one machine at a time. */
-  const choose = async (/** @type {HTMLInputElement} */ other) => {
-    other.checked = false;
-    overwrite.required = plan.active === plan.matching && !keepData.checked;
-    if (replaces()) [atOnce.value, failures.value] = [atOnce.value || '1', failures.value || '0'];
-    drawPace();
-    if (!keepData.checked) return drawPlans(plan);
-    const query = { select, limit: plan.names.length, keep_data: true };
-    const kept = await get('/admin/v1/bulk/{action}', { path: { action: 'deploy' }, query }).catch((error) => trouble(error.message));
-    return kept && keepData.checked ? drawPlans(kept) : undefined;
+  const choose = () => {
+    // A replacement begins with one machine at a time.
+    if (replaces()) {
+      atOnce.value ||= '1';
+      failures.value ||= '0';
+    }
+    drawSummary();
+    drawPlans().catch((error) => trouble(error.message));
   };
-  [overwrite.onchange, keepData.onchange] = [() => choose(keepData), () => choose(overwrite)];
-  drawPlans(plan);
-  drawPace();
+  for (const input of [atOnce, failures, canary]) input.oninput = drawSummary;
+  for (const input of [leave, keepData, overwrite]) input.onchange = choose;
+  await drawPlans();
+  drawSummary();
+  const inUse = `${machines(plan.active)} in use`;
+  const modes = el('fieldset', { class: 'modes' }, [
+    el('legend', {}, 'Machines in use'),
+    choice(leave, `Skip ${inUse}. Only a failed first deployment of this image is repeated.`, plan.active < plan.matching),
+    choice(keepData, `Reinstall ${inUse}, and keep the data disks.`, true),
+    choice(overwrite, `Overwrite ${inUse}.`, true),
+  ]);
   return {
+    yes: yes(),
     fields: [
       effect,
-      recentFields(),
+      recentFields({ image, checksum, keys }),
       field('Image', image),
       field('Checksum', checksum),
       field('Public SSH keys, one in each line', keys),
       field('The image is configured by', firstBoot),
       field('User data (optional)', userData),
       plans,
-      checkBox(wait, `Wait up to ${WAIT_MINUTES} minutes until each installed system reports its start.`, true),
+      plan.active > 0 ? modes : '',
+      choice(wait, `Wait up to ${WAIT_MINUTES} minutes until each installed system reports its start.`, true),
       obstacle
         ? el('p', { class: 'check' }, `${obstacle} ${IN_TAB}`)
-        : checkBox(canary, 'Begin with one machine of each model, and stop at the first failure.', plan.matching > 1),
-      checkBox(
-        overwrite,
-        `Overwrite ${machines(plan.active)} in use. Without this or the next option, they are left unchanged.`,
-        plan.active > 0,
-      ),
-      checkBox(keepData, `Reinstall ${machines(plan.active)} in use, and keep the data disks.`, plan.active > 0),
+        : choice(canary, 'Begin with one machine of each model.', plan.matching > 1),
       plan.matching > 1 ? el('fieldset', {}, field('Machines at once', atOnce), field('Failures to tolerate', failures)) : '',
       summary,
     ],
     async submit(send) {
+      unfinished = { target, choices };
       /** @type {DeployRequest} */
       const deploy = {
         image: image.value.trim(),
@@ -237,7 +201,10 @@ const form = (plan, select) => {
       const sendAndRemember = async (...request) => {
         const result = await send(...request);
         // A mistyped image or key does not get this far.
-        if (result.summary?.rollout || result.summary?.done) remember([deploy.image, deploy.checksum ?? ''], lines);
+        if (result.summary?.rollout || result.summary?.done) {
+          remember([deploy.image, deploy.checksum ?? ''], lines);
+          unfinished = null;
+        }
         return result;
       };
       await (obstacle ? sendAndRemember({ deploy, ...limits }) : startRollout(sendAndRemember, deploy, canary.checked, limits));
@@ -254,6 +221,7 @@ export const DEPLOY = {
   yes: YES,
   did: 'deployed',
   first: 'Checking the image…',
+  labels: { '--overwrite': 'Overwrite', '--keep-data': 'Reinstall' },
   query: (fields) => `?widen=${!fields.at_once}&progress=true`,
   form,
 };

@@ -24,6 +24,10 @@ export const eventSource = ({ live, driver, maintenance, provision_state: state,
 /** Disks are sold in decimal units. */
 export const diskSize = (bytes) => (bytes < 1e12 ? `${Math.round(bytes / 1e9)} GB` : `${Number((bytes / 1e12).toFixed(2))} TB`);
 
+/** `v3.raw (requested: v4.raw)` while a deployment has not succeeded. */
+export const imageOnDisk = ({ image: requested, image_on_disk: installed }) =>
+  (requested && requested !== installed ? `${installed ?? 'unknown'} (requested: ${requested})` : installed);
+
 export const memory = ({ memory_mb: mb }) => mb && `${Number((mb / 1024).toFixed(1))} GiB`;
 
 /** `480 GB + 4 × 1.92 TB` */

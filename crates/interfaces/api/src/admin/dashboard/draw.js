@@ -2,6 +2,7 @@
 
 import { currentLogin, endLogin, lastEnd, loginSignal } from './login.js';
 
+/** @type {(id: string) => any} */
 export const $ = (id) => document.getElementById(id);
 
 export const el = (tag, attributes = {}, ...children) => {
@@ -32,11 +33,8 @@ export const span = (ms) => {
   return `${Math.floor(s / 86400)} d`;
 };
 
-/** How long ago this was. */
-export const since = (time) => span(time ? Math.max(0, Date.now() - Date.parse(time)) : null);
-
 /** When a lock expires, unless that is days away: it is then the sum of the limits of all steps, and one of those ends the work first. */
-export const deadline = (lock) => (lock.remaining_ms < 86400000 ? `in ${span(lock.remaining_ms)}` : null);
+export const deadline = (remainingMs) => (remainingMs < 86400000 ? `in ${span(Math.max(0, remainingMs))}` : null);
 
 export const bytes = (n) => {
   if (n === null || n === undefined) return '–';
@@ -70,6 +68,24 @@ export const prose = (text) => text.split(/`([^`]+)`/).map((part, at) => (at % 2
 export const capitalized = (text) => text.replace(/^./, (first) => first.toUpperCase());
 
 export const field = (label, input) => el('label', { class: 'field' }, label, input);
+
+/** @type {(attributes?: object) => HTMLInputElement} */
+export const textInput = (attributes) => el('input', { autocomplete: 'off', spellcheck: 'false', ...attributes });
+
+/**
+ * The browser must not fill in the user's own password.
+ * @type {(attributes?: object) => HTMLInputElement}
+ */
+export const newPassword = (attributes) => textInput({ type: 'password', autocomplete: 'new-password', ...attributes });
+
+/**
+ * A message of the conductor, with the labels of a form in place of the options of the command line. A whole command stays as it is.
+ * @type {(text: string, labels?: Record<string, string>) => string}
+ */
+export const withLabels = (text, labels = {}) => text.replace(/`(--[a-z-]+)[^`]*`|`[^`]*`|(--[a-z-]+)/g, (found, quoted, bare) => {
+  const label = labels[quoted ?? bare];
+  return label ? `“${label}”` : found;
+});
 
 export const fleetLink = (select) => `#/fleet?${new URLSearchParams({ select })}`;
 
@@ -118,9 +134,6 @@ export const trouble = (text) => {
   tell($('trouble'), [prose(text), ' ', el('button', { type: 'button', onclick: clearTrouble }, 'Close')]);
   scrollTo(0, 0);
 };
-
-/** Whether the conductor answers. */
-export const offline = (...words) => tell($('offline'), words);
 
 /** How long a request waits for its response, unless it says otherwise. */
 const LIMIT_MS = 15000;
@@ -214,7 +227,10 @@ export const events = async (path, type, signal, onEvent) => {
   }
 };
 
-/** Asks the user. `reason` is true if he has to give one, which is the answer then, or the label of another text to ask for. */
+/**
+ * Asks the user. `reason` is true if he has to give one, which is the answer then, or the label of another text to ask for.
+ * @type {(title: string, text: unknown, yes: string, reason?: boolean | string) => Promise<any>}
+ */
 export const confirm = (title, text, yes, reason = false) => new Promise((resolve) => {
   const dialog = $('ask');
   $('ask-title').textContent = title;
@@ -222,6 +238,8 @@ export const confirm = (title, text, yes, reason = false) => new Promise((resolv
   $('ask-yes').textContent = yes;
   $('ask-input').value = '';
   $('ask-input').required = Boolean(reason);
+  $('ask-input').setCustomValidity('');
+  $('ask-input').oninput = ({ target }) => target.setCustomValidity(target.value.trim() ? '' : 'Type more than spaces.');
   $('ask-label').firstChild.textContent = reason === true ? 'Reason' : reason;
   $('ask-label').hidden = !reason;
   dialog.returnValue = 'no';

@@ -1,6 +1,8 @@
 // The stored history of a machine, as a timeline.
 // @ts-check
 
+/** @import { Removal } from 'admin-api' */
+
 import { el, prose } from './draw.js';
 
 /** @typedef {{ uuid: string, created_at: string, severity: string, event: string | null, user: string | null }} Entry */
@@ -8,7 +10,7 @@ import { el, prose } from './draw.js';
 /** Ironic's entry has only a text. That of a finished operation ends with its steps: `. 0 s: one; 4 s: another`. */
 const STEP = /(?:(?<=\.)|;) (?=\d+ s: )/;
 
-/** @param {Entry} entry */
+/** @param {Omit<Entry, 'uuid'>} entry */
 const item = ({ created_at: at, severity, event, user }) => {
   const [sentence, ...steps] = (event ?? '').split(STEP);
   // The text of a user's entry begins with the name.
@@ -24,6 +26,16 @@ const item = ({ created_at: at, severity, event, user }) => {
     el('p', {}, severity === 'ERROR' && el('b', { class: 'bad-text' }, 'Error: '), text),
     steps.length > 0 && el('details', {}, el('summary', {}, steps.length === 1 ? '1 step' : `${steps.length} steps`), list),
   ]);
+};
+
+/**
+ * What remains of the history of removed nodes: each removal, and the last erasure before it.
+ * @param {Removal[]} removals
+ */
+export const removalList = (removals) => {
+  const rows = removals.flatMap((removal) => (removal.erasure ? [removal.erasure, removal] : [removal]));
+  const items = rows.map(({ created_at: at, event }) => item({ created_at: at ?? '', severity: 'INFO', event, user: null }));
+  return el('ol', { class: 'timeline history', tabindex: 0, reversed: true }, items.reverse());
 };
 
 export const historyList = () => {

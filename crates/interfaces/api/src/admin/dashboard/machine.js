@@ -3,10 +3,11 @@
 import { ACTIONS, actionButton, classes } from './bulk.js';
 import { serialConsole } from './console.js';
 import { DEPLOY } from './deploy.js';
-import { diskSize, disks, eventSource, loadDetails, memory } from './details.js';
-import { ask, capitalized, confirm, deadline, drawer, el, fleetLink, menu, prose, section, since, span, table, tag, trouble } from './draw.js';
+import { diskSize, disks, eventSource, imageOnDisk, loadDetails, memory } from './details.js';
+import { ask, capitalized, confirm, deadline, drawer, el, fleetLink, menu, prose, section, span, table, tag, trouble } from './draw.js';
 import { firmwareAndRaid } from './firmware.js';
-import { historyList } from './history.js';
+import { age, growing, lastKnown } from './freshness.js';
+import { historyList, removalList } from './history.js';
 import { panels } from './progress.js';
 import { healthTag, sensors } from './sensors.js';
 import { CARE, marked, stage } from './status.js';
@@ -23,6 +24,9 @@ const DANGERS = { active: { destroys: true, note: 'This overwrites its root disk
 const POWER_TARGETS = { on: 'power on', 'soft-off': 'soft power off', 'soft-reboot': 'soft rebooting', off: 'power off', reboot: 'rebooting' };
 /** The states in which the bulk action `deploy` begins. */
 const DEPLOYABLE = new Set(['enroll', 'manageable', 'available', 'active', 'deploy failed', 'inspect failed']);
+/** In other states, the bulk actions `rescue` and `unrescue` would wait for the running work, and then fail. */
+const RESCUABLE = new Set(['active', 'rescue failed', 'unrescue failed', 'service failed']);
+const IN_RESCUE = new Set(['rescue', 'rescue failed', 'unrescue failed']);
 
 /** The actions that this view offers, in the order of their buttons. */
 const OFFERED = [
@@ -35,7 +39,7 @@ const PRIMARY = new Set(['end-maintenance', 'abort', 'unrescue', 'unretire', 'on
 /** The actions that would change something. The conductor says which of them it would refuse. */
 const useful = ({ provision_state: state, power_state: power, retired, maintenance }) => {
   const isOff = power === 'power off';
-  const isPointless = { rescue: state === 'rescue', unrescue: state === 'active', release: state === 'available', retire: retired, unretire: !retired,
+  const isPointless = { rescue: !RESCUABLE.has(state), unrescue: !IN_RESCUE.has(state), release: state === 'available', retire: retired, unretire: !retired,
     abort: !/wait|hold/.test(state), adopt: !['manageable', 'adopt failed'].includes(state), deploy: !DEPLOYABLE.has(state),
     on: power === 'power on', 'soft-off': isOff, 'soft-reboot': isOff, off: isOff, reboot: isOff,
     'set-maintenance': maintenance, 'end-maintenance': !maintenance };
@@ -50,7 +54,7 @@ const fact = (name, ...value) => [el('dt', {}, name), el('dd', {}, value)];
 
 /** The system that `baton deploy` has installed. */
 const system = ({ address, started_at: at, port }) => [
-  address ? ['came up at ', el('span', { class: 'mono' }, address), ` ${since(at)} ago`] : 'has not reported a start',
+  address ? ['came up at ', el('span', { class: 'mono' }, address), ' ', age(at), ' ago'] : 'has not reported a start',
   port && [', port ', el('span', { class: 'mono' }, port)],
 ];
 
@@ -71,7 +75,7 @@ const hardware = (details, inventory) => {
     fact('Memory', memory(details) || 'unknown'),
     fact('Disks', drives?.length > 0 ? drives : disks(details) || 'unknown'),
     cards?.length > 0 && fact('Network', cards),
-    fact('Image', details.image ?? 'none'),
+    fact('Image', imageOnDisk(details) ?? 'none'),
   ].flat().filter(Boolean);
 };
 
@@ -83,7 +87,7 @@ const NOTE = { kind: 'idle', symbol: 'i' };
 const notice = (status, name, text) => text && el('p', { class: `notice ${status.kind}` }, marked(status, [el('b', {}, `${name}: `), prose(text)]));
 
 const problem = ({ what, since: began, error, help }) => el('div', { class: 'notice alarm' },
-  marked(CARE[3], [el('b', {}, capitalized(what)), began && ` for ${since(began)}`]),
+  marked(CARE[3], [el('b', {}, capitalized(what)), began && el('span', { class: 'sub' }, ' · began ', age(began), ' ago')]),
   error && el('p', { class: 'error' }, prose(error)), el('p', {}, prose(help)));
 
 /** Errors that are no problem by themselves, such as that of one request, are shown unless a problem has them. */
@@ -184,7 +188,9 @@ export const machine = ({ root, rest: name }) => {
     serial.root,
     readings.root,
     section('Compare', 'only differences', form, compared));
-  const missing = el('section', { hidden: true }, el('h1', {}, name), el('p', { class: 'none' }, 'There is no such node.'));
+  const removed = el('div', {});
+  const drawRemovals = drawer();
+  const missing = el('section', { hidden: true }, el('h1', {}, name), el('p', { class: 'none' }, 'There is no such node.'), removed);
   root.replaceChildren(panels, missing, content);
 
   return {
@@ -199,7 +205,12 @@ export const machine = ({ root, rest: name }) => {
       const isRenamed = details && !known;
       if (isRenamed && !isClosed) location.replace(`#/node/${encodeURIComponent(details.name)}`);
       [missing.hidden, content.hidden] = [Boolean(details), !details];
+      if (!details) {
+        const removals = await ask(`/admin/v1/removals/${encodeURIComponent(name)}`);
+        drawRemovals(removals, () => removed.replaceChildren(removals.length > 0 ? removalList(removals) : ''));
+      }
       if (!known || !details) return;
+      const readAt = Date.now();
       // The Bare Metal API may want a token that this page does not have.
       let refused = null;
       const orNot = (asked) => asked.catch((error) => { refused = error.message; return null; });
@@ -217,24 +228,24 @@ export const machine = ({ root, rest: name }) => {
         inventory = record?.inspection_finished_at && (await ask(`${path}/inventory`).catch(() => null))?.inventory;
       });
       found.replaceChildren(...hardware(details, inventory));
-      inspected.textContent = record?.inspection_finished_at ? `inspected ${since(record.inspection_finished_at)} ago` : record && 'not inspected yet';
+      inspected.replaceChildren(...(record?.inspection_finished_at ? ['inspected ', age(record.inspection_finished_at), ' ago'] : [record ? 'not inspected yet' : '']));
       // A fault has the last error as its reason.
       const reason = node.maintenance_reason === node.last_error ? '' : node.maintenance_reason;
       notices.replaceChildren(...noticesOf(details, live));
       title.textContent = node.name ?? node.uuid;
       facts.replaceChildren(...[
-        fact('State', marked(stage(state), state), node.target_provision_state && `, target ${node.target_provision_state}`, ` for ${since(node.provision_updated_at)}`),
-        fact('Power', node.power_state ?? 'unknown', node.target_power_state && `, target ${node.target_power_state}`,
-          live?.confirmed_age_ms != null && `, read ${span(live.confirmed_age_ms)} ago`),
+        fact('State', marked(stage(state), state), node.target_provision_state && `, target ${node.target_provision_state}`, ' for ', age(node.provision_updated_at)),
+        fact('Power', lastKnown(node.power_state ?? 'unknown'), node.target_power_state && `, target ${node.target_power_state}`,
+          live?.confirmed_age_ms == null ? ', of unknown age' : [', read ', growing(live.confirmed_age_ms + Date.now() - readAt), ' ago']),
         known.system && fact('System', ...system(known.system)),
         live && fact('BMC events', eventSource(known)),
         known.held && fact('Expected', `${known.held.expected}; not corrected because ${known.held.explanation}`, known.held.fault && `: ${known.held.fault}`),
         known.queued && fact('Queued', `${known.queued}, until its turn in the rack`),
-        known.health && fact('Health', healthTag(known.health)),
+        known.health && fact('Health', lastKnown(healthTag(known.health))),
         node.maintenance && fact('Maintenance', tag(node.fault ?? 'set manually', 'warn'), ` ${reason ?? ''}`),
         known.protections.length > 0 && fact('Protections', known.protections.map(({ kind, holder }) => (holder ? `${kind} by ${holder}` : kind)).join(', ')),
-        lock && fact('Operation', `${lock.purpose} (${lock.action}${lock.step ? `, step ${lock.step}` : ''}) for ${span(lock.age_ms)}`,
-          lock.overdue ? ', past its deadline' : deadline(lock) && `, deadline ${deadline(lock)}`),
+        lock && fact('Operation', `${lock.purpose} (${lock.action}${lock.step ? `, step ${lock.step}` : ''}) for `, growing(lock.age_ms),
+          lock.overdue ? ', past its deadline' : deadline(lock.remaining_ms) && `, deadline ${deadline(lock.remaining_ms)}`),
         details.retired && fact('Retired', node.retired_reason ?? 'yes'),
         node.description && fact('Description', node.description),
         fact('Rack', el('a', { href: fleetLink(`rack=${known.rack}`) }, known.rack)),

@@ -1,17 +1,19 @@
 // The table of machines, with check boxes that choose the machines for the bulk actions.
 
-import { ACTIONS, classes, listed, run, selector } from './bulk.js';
+import { ACTIONS, classes, run, selector, setRack } from './bulk.js';
 import { DEPLOY } from './deploy.js';
-import { disks, loadDetails, memory } from './details.js';
-import { ask, confirm, count, drawer, el, fleetLink, machines, menu, node, section, table, trouble } from './draw.js';
+import { disks, imageOnDisk, loadDetails, memory } from './details.js';
+import { count, drawer, el, fleetLink, machines, menu, node, section, table } from './draw.js';
+import { lastKnown, perishable } from './freshness.js';
 import { CARE, POWER, marked } from './status.js';
 
 /** Details are read only for these rows, so their cost does not depend on the size of the fleet. */
 const ROWS_MAX = 200;
+const NOT_FOUND = 'No node matches. An IP address must be whole. A MAC address needs its last 4 digits, or any 6 in a row.';
 
 const attention = (care, details) => (care === 3 && details?.problems.length > 0
   ? el('span', { class: 'problem', title: details.attention.find((one) => one.error)?.error }, marked(CARE[care], details.problems.join(', ')))
-  : marked(CARE[care]));
+  : marked(CARE[care], perishable(CARE[care].word)));
 
 const address = (all, at) => all.address[at] ?? (all.silentSet.has(at) ? 'not reported' : '–');
 
@@ -20,14 +22,14 @@ const COLUMNS = [
   { title: 'Node', kind: 'long', key: (all, at) => all.name[at], cell: (all, at) => node(all.name[at]) },
   { title: 'Attention', kind: 'attention', key: (all, at) => -all.care[at], cell: (all, at, details) => attention(all.care[at], details) },
   { title: 'State', key: (all, at) => all.states[all.state[at]] },
-  { title: 'Power', key: (all, at) => POWER[all.power[at]].word },
+  { title: 'Power', key: (all, at) => POWER[all.power[at]].word, cell: (all, at) => lastKnown(POWER[all.power[at]].word) },
   { title: 'Address', key: address, isShown: (all) => all.silent.length > 0 || all.address.some(Boolean) },
   { title: 'Rack', key: (all, at) => all.racks[all.rack[at]] },
   { title: 'Model', detail: (one) => one.model, kind: 'long model' },
   { title: 'CPUs', detail: (one) => one.cpus && count(one.cpus), kind: 'number' },
   { title: 'Memory', detail: memory, kind: 'number' },
   { title: 'Disks', detail: disks, kind: 'disks' },
-  { title: 'Image', detail: (one) => one.image, kind: 'long' },
+  { title: 'Image', detail: imageOnDisk, kind: 'long' },
   { title: 'Conductor', kind: 'long', key: (all, at) => all.conductors[all.conductor[at]] || 'none' },
   { title: 'Group', key: (all, at) => all.groups[all.group[at]] || '–', isShown: (all) => all.groups.some(Boolean) },
 ];
@@ -49,20 +51,17 @@ export const nodeTable = (select, onChange) => {
   let all = null;
   let details = new Map();
   let shown = [];
-  let [by, down] = [COLUMNS[0], false];
+  // The entry in the browser's history has the order, so that Back restores it.
+  let by = COLUMNS.find(({ title }) => title === history.state?.by) ?? COLUMNS[0];
+  let down = Boolean(history.state?.down);
   /** The name in the row that was clicked last, where a range begins. */
   let anchor = null;
 
   const target = () => (chosen.size > 0 ? selector([...chosen]) : !isLost && select);
-  const setRack = async () => {
-    const names = chosen.size > 0 ? listed([...chosen]) : listed(all.name, all.matching);
-    const rack = await confirm('Set the rack?', el('p', {}, names), 'Set rack', 'Rack');
-    if (rack) await ask('/admin/v1/racks/assign', 'POST', { select: target(), rack }).catch((error) => trouble(error.message));
-  };
   const button = (title, kind, act) => el('button', { type: 'button', class: kind, disabled: true, onclick: () => act().then(onChange) }, title);
-  const bulk = (action) => button(action.title, classes(action), () => run(action, target(), null, chosen));
+  const bulk = (action) => button(action.title, classes(action), () => run(action, target(), chosen));
   const daily = [DEPLOY, ...ACTIONS.filter(isDaily)].map(bulk);
-  const rare = [...ACTIONS.filter((one) => !isDaily(one)).map(bulk), button('Set rack', 'for-admin', setRack)];
+  const rare = [...ACTIONS.filter((one) => !isDaily(one)).map(bulk), button('Set rack', 'for-admin', () => setRack(target(), chosen))];
   const buttons = [...daily, ...rare];
   const toolbar = el('div', { class: 'actions bulk for-power' }, daily, menu('for-power', rare));
 
@@ -100,6 +99,7 @@ export const nodeTable = (select, onChange) => {
     const sort = () => {
       down = by === column && !down;
       by = column;
+      history.replaceState({ by: by.title, down }, '');
       list();
       onChange();
     };
@@ -121,7 +121,7 @@ export const nodeTable = (select, onChange) => {
     draw([by.title, down, more, [...details], first.map((at) => columns.map((one) => one.key?.(all, at)))], () => {
       // The table changes while machines are deployed, which must not move the focus or the columns.
       const [focused, left] = [rows.contains(document.activeElement) && document.activeElement.id, rows.firstChild?.scrollLeft];
-      rows.replaceChildren(table([[header, 'choice for-power'], ...columns.map(head)], first.map(cells), 'No node matches.'),
+      rows.replaceChildren(table([[header, 'choice for-power'], ...columns.map(head)], first.map(cells), select.includes('find=') ? NOT_FOUND : 'No node matches.'),
         more > 0 ? el('p', { class: 'none' }, `and ${count(more)} more`) : '');
       rows.firstChild.scrollLeft = left;
       if (focused) document.getElementById(focused)?.focus({ preventScroll: true });

@@ -4,7 +4,7 @@
 /** @import { ClientOperation, Rollout, RolloutDetail, RolloutMachine, RolloutStatus } from 'admin-api' */
 
 import { get, post } from './api.js';
-import { ACTIONS } from './bulk.js';
+import { ACTIONS, failureRule } from './bulk.js';
 import { confirm, count, drawer, el, heading, machines, node, prose, section, table, tag, trouble } from './draw.js';
 import { stageTimes } from './progress.js';
 
@@ -12,7 +12,9 @@ import { stageTimes } from './progress.js';
 const RECENT = 10;
 /** As many as the table of the fleet has. */
 const MACHINES_SHOWN = 200;
-const CANCELLED = 'Machines in progress are finished. No other is started.';
+const ROLLOUT_CANCELLED = 'Machines in progress are finished. No other is started.';
+const OPERATION_CANCELLED =
+  'No further machine is started. A machine in progress finishes its current step, and gets no further one. Only a release runs to its end.';
 const HEAD = [['Operation'], ['Status'], ['Progress', 'wrap'], ['Action', 'wrap'], ['Started', 'wrap']];
 /** @type {Partial<Record<RolloutStatus, string>>} */
 const TAGS = { running: 'leader', paused: 'warn', stopped: 'bad' };
@@ -30,12 +32,42 @@ const when = (time) => (time ? new Date(time).toLocaleString() : '');
 /** @param {Rollout} one */
 const isOpen = (one) => one.status !== 'finished' && one.status !== 'cancelled';
 
-/** @param {Rollout} one */
-const purpose = (one) => (one.image ? `Deploy ${one.image}` : `Baseline ${one.runbook}`);
+/** @param {Rollout} rollout */
+const purpose = ({ image, runbook, deployment }) => {
+  if (!image) return `Baseline ${runbook}`;
+  if (deployment?.keep_data) return `Reinstall ${image}, and keep the data disks`;
+  return `Deploy ${image}${deployment?.overwrite ? ', and overwrite machines in use' : ''}`;
+};
 
-/** @param {Rollout | ClientOperation} one */
-const progress = ({ done, total, failed, running, waiting }) => {
-  const others = Object.entries({ failed, running, 'not started': waiting }).filter(([, n]) => n > 0);
+/**
+ * What happens to the machines that wait.
+ * @param {Rollout} rollout
+ */
+const effectOf = ({ image, deployment }) => {
+  if (!image) return 'The waiting machines are changed and restarted.';
+  if (deployment?.keep_data) return 'The waiting machines are reinstalled, which destroys their systems. Their data disks are kept.';
+  const inUse = deployment?.overwrite ? 'That includes machines in use.' : 'Machines in use are skipped.';
+  const raid = deployment?.raid ? ' RAID volumes that differ from their target are replaced.' : '';
+  return `The waiting machines are deployed, which destroys data on their disks. ${inUse}${raid}`;
+};
+
+/** @param {Rollout} rollout */
+const paceOf = ({ at_once: atOnce, per_rack: perRack, failures, total, deployment }) => {
+  const inRack = perRack < atOnce ? `, and ${count(perRack)} in a rack` : '';
+  const widened = (deployment?.widened ?? 0) > atOnce ? `, and up to ${count(deployment?.widened)} after the first success` : '';
+  return [
+    (deployment?.canary ?? true) && 'It begins with one machine of each model.',
+    `It works on ${machines(atOnce)} at once${inRack}${widened}.`,
+    deployment?.wait_minutes && `It waits up to ${deployment.wait_minutes} minutes for each system.`,
+    failureRule(failures, total),
+  ]
+    .filter(Boolean)
+    .join(' ');
+};
+
+/** @param {(Rollout | ClientOperation) & { skipped?: number }} operation */
+const progress = ({ done, total, failed, skipped = 0, running, waiting }) => {
+  const others = Object.entries({ failed: failed - skipped, skipped, running, 'not started': waiting }).filter(([, n]) => n > 0);
   return [`${count(done)} of ${count(total)} done`, ...others.map(([word, n]) => `${count(n)} ${word}`)].join(', ');
 };
 
@@ -52,7 +84,7 @@ const rolloutRow = (one) => {
 const clientRow = (one) => {
   const title = ACTIONS.find(({ name }) => name === one.kind)?.title ?? TITLES[one.kind] ?? one.kind;
   const onclick = async () => {
-    if (!one.id || !(await confirm(title, el('p', {}, CANCELLED), 'Cancel operation'))) return;
+    if (!one.id || !(await confirm(title, el('p', {}, OPERATION_CANCELLED), 'Cancel operation'))) return;
     await post('/admin/v1/operations/{operation}/cancel', { path: { operation: one.id } }).catch((error) => trouble(error.message));
   };
   const cancel = one.id && el('button', { type: 'button', class: 'for-power', onclick }, 'Cancel operation');
@@ -69,15 +101,19 @@ const buttons = (one) => {
     };
     return el('button', { type: 'button', onclick }, title);
   };
-  const effect = `The waiting machines are ${one.image ? 'deployed, which destroys data on their disks' : 'changed and restarted'}.`;
   return [
-    one.status === 'running' ? button('pause', 'Pause') : button('resume', 'Resume', effect),
-    button('cancel', 'Cancel rollout', CANCELLED),
+    one.status === 'running' ? button('pause', 'Pause') : button('resume', 'Resume', `${effectOf(one)} ${paceOf(one)}`),
+    button('cancel', 'Cancel rollout', ROLLOUT_CANCELLED),
   ];
 };
 
-/** @param {RolloutMachine} one */
-const machineRow = (one) => [node(one.name), one.stage, el('span', { class: 'bad-text' }, prose(one.error ?? '')), when(one.since)];
+/** @type {(machine: RolloutMachine, rollout: Rollout) => unknown[]} */
+const machineRow = ({ name, stage, error, since }, { status }) => [
+  node(name),
+  stage === 'waiting' && status === 'cancelled' ? 'not started' : stage,
+  el('span', { class: stage !== 'skipped' && 'bad-text' }, prose(error ?? '')),
+  when(since),
+];
 
 /**
  * Returns a function that replaces the children of `root` if `data` has changed. Its table stays scrolled.
@@ -103,12 +139,17 @@ const rolloutSection = () => {
     drawSummary(one, () => {
       title.replaceChildren(`Rollout ${one.id} `, tag(one.status, TAGS[one.status]), el('small', {}, progress(one)));
       const stopped = 'Stopped after too many failures. Correct the cause, then resume or cancel it.';
-      return [el('p', { class: 'none' }, purpose(one)), one.status === 'stopped' ? el('p', { class: 'warning' }, stopped) : ''];
+      const description = el('p', { class: 'none' }, paceOf(one));
+      return [
+        el('p', { class: 'purpose' }, purpose(one)),
+        description,
+        one.status === 'stopped' ? el('p', { class: 'warning' }, stopped) : '',
+      ];
     });
     drawButtons([one.id, one.status], () => (isOpen(one) ? buttons(one) : []));
-    drawMachines([one.id, one.machines, one.stages], () => {
+    drawMachines([one.id, one.status, one.machines, one.stages], () => {
       const failedFirst = [...one.machines].sort((a, b) => Number(!a.error) - Number(!b.error));
-      const rows = failedFirst.slice(0, MACHINES_SHOWN).map(machineRow);
+      const rows = failedFirst.slice(0, MACHINES_SHOWN).map((machine) => machineRow(machine, one));
       const more = `Not listed: ${machines(one.total - rows.length)}. See \`baton rollout show ${one.id}\`.`;
       return [
         table([['Node'], ['Stage'], ['Error', 'wrap wide'], ['Since']], rows, 'No machine is in progress or has failed.'),

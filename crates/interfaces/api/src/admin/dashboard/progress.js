@@ -1,6 +1,6 @@
 // The progress of running bulk actions, for each machine, and their failures by cause.
 
-import { count, el, lines, machines, node, prose, table } from './draw.js';
+import { count, el, lines, machines, node, prose, table, withLabels } from './draw.js';
 import { loginSignal } from './login.js';
 import { CARE, marked } from './status.js';
 
@@ -9,7 +9,7 @@ const ROWS_MAX = 200;
 const NAMES_MAX = 20;
 const DRAW_EVERY_MS = 200;
 const KEEP_OPEN = 'Keep this tab open: without it, no further machine is started.';
-const [DONE, RUNNING, FAILED] = [CARE[0], CARE[1], CARE[3]];
+const [DONE, RUNNING, LEFT_ALONE, FAILED] = CARE;
 
 /** The panels of all actions. They outlast the view that shows them, as their requests do. */
 export const panels = el('div', { class: 'contents' });
@@ -31,6 +31,8 @@ const cause = (name, text, nodes) => el('li', {},
   el('h3', {}, el('b', {}, count(nodes.length)), prose(text)),
   el('p', {}, nodes.slice(0, NAMES_MAX).map((one) => [name(one), ' ']), nodes.length > NAMES_MAX && `and ${count(nodes.length - NAMES_MAX)} more`));
 
+const erasure = ({ node: name, event }) => el('li', {}, el('h3', {}, 'Record of the erasure of ', node(name)), el('p', {}, prose(event)));
+
 const mebibytes = (bytes) => count(Math.floor(bytes / 2 ** 20));
 
 const seconds = (ms) => `${count(Math.round(ms / 1000))} s`;
@@ -46,9 +48,9 @@ export const stageTimes = (stages = []) => {
 /**
  * Runs an action, and shows its progress in `panels`. `did` is the word for a success. `first` is shown until a machine
  * reports, and `next` at the end if one has succeeded. `hasNodes` is false if a machine can fail before it has a node.
- * Returns the `summary`, or the HTTP status of a `refusal`.
+ * `labels` name the controls for the options in errors. Returns the `summary`, or the HTTP status of a `refusal`.
  */
-export const follow = async ({ title, did = 'done', first = 'Starting…', warning = KEEP_OPEN, next = null, hasNodes = true }, path, body, expected) => {
+export const follow = async ({ title, did = 'done', first = 'Starting…', warning = KEEP_OPEN, next = null, hasNodes = true, labels = {} }, path, body, expected) => {
   const headline = el('span', { role: 'status' });
   const bar = el('progress', { max: expected, value: 0, 'aria-label': title });
   const note = el('p', { class: 'none' }, warning);
@@ -62,15 +64,18 @@ export const follow = async ({ title, did = 'done', first = 'Starting…', warni
 
   const name = (text) => (hasNodes ? node(text) : el('span', { class: 'mono' }, text));
   const [latest, errors] = [new Map(), new Map()];
+  // The conductor counts the machines that it has skipped, or whose operation was cancelled, among the failed ones.
+  const leftAlone = { skipped: 0, cancelled: 0 };
   let [done, failed, summary, timer, untilFirst] = [0, 0, null, null, first];
   const draw = () => {
     clearTimeout(timer);
     timer = null;
-    headline.textContent = `${title}: ${count(done)} of ${count(summary?.total ?? expected)} ${did}${failed ? `, ${count(failed)} failed` : ''}`;
+    const others = Object.entries({ failed: failed - leftAlone.skipped - leftAlone.cancelled, ...leftAlone }).filter(([, n]) => n > 0);
+    headline.textContent = [`${title}: ${count(done)} of ${count(summary?.total ?? expected)} ${did}`, ...others.map(([word, n]) => `${count(n)} ${word}`)].join(', ');
     bar.value = done + failed;
     const shown = [...latest].filter(([, [status]]) => status !== DONE || latest.size <= ROWS_MAX).slice(0, ROWS_MAX);
     rows.hidden = shown.length === 0 && (latest.size > 0 || !close.hidden);
-    rows.replaceChildren(table([['Machine'], ['Progress', 'wrap wide']], shown.map(([one, [status, text]]) => [name(one), marked(status, prose(text))]), untilFirst));
+    rows.replaceChildren(table([['Machine'], ['Progress', 'wrap wide']], shown.map(([one, [status, text]]) => [name(one), marked(status, prose(withLabels(text, labels)))]), untilFirst));
   };
   const onLine = (line) => {
     if ('total' in line) [summary, done, failed] = [line, line.done, line.failed];
@@ -82,8 +87,10 @@ export const follow = async ({ title, did = 'done', first = 'Starting…', warni
     } else {
       failed += 1;
       errors.set(line.node, line.error);
+      const outcome = (line.skipped && 'skipped') || (line.interrupted && 'cancelled');
+      if (outcome) leftAlone[outcome] += 1;
       // A row that cannot be read has its place as its name.
-      latest.set(line.node, [FAILED, [line.place !== line.node && line.place, line.error].filter(Boolean).join(': ')]);
+      latest.set(line.node, [outcome ? LEFT_ALONE : FAILED, [line.place !== line.node && line.place, line.error].filter(Boolean).join(': ')]);
     }
     timer ??= setTimeout(draw, DRAW_EVERY_MS);
   };
@@ -102,9 +109,11 @@ export const follow = async ({ title, did = 'done', first = 'Starting…', warni
   close.hidden = false;
   bar.hidden = true;
   draw();
-  note.replaceChildren(...[problem && el('span', { class: 'bad-text', role: 'alert' }, prose(problem), ' '), done > 0 && next].filter(Boolean));
+  const leftOut = summary?.total < expected && `Left out since the preview: ${machines(expected - summary.total)}. `;
+  note.replaceChildren(...[problem && el('span', { class: 'bad-text', role: 'alert' }, prose(withLabels(problem, labels)), ' '), leftOut, done > 0 && next].filter(Boolean));
   note.hidden = !note.hasChildNodes();
-  causes.replaceChildren(...(summary?.causes ?? []).slice(0, ROWS_MAX).map((one) => cause(name, example(one, errors), one.nodes)));
+  causes.replaceChildren(...(summary?.causes ?? []).slice(0, ROWS_MAX).map((one) => cause(name, withLabels(example(one, errors), labels), one.nodes)),
+    ...(summary?.erasures ?? []).slice(0, ROWS_MAX).map(erasure));
   if (done > 0) panel.append(stageTimes(summary?.stages));
   if (summary?.rollout) headline.replaceChildren(`${title}: started as `, el('a', { href: `#/operations/${summary.rollout}` }, `rollout ${summary.rollout}`));
   return { summary, refusal };

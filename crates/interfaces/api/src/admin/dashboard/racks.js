@@ -2,6 +2,7 @@
 
 import { welcome } from './add.js';
 import { ask, count, drawer, el, fleetLink, heading, machines, node, section } from './draw.js';
+import { lastKnown, perishable } from './freshness.js';
 import { CARE, POWER, legend, mark, marked } from './status.js';
 
 /** With more machines, the racks show only their numbers, and are read less often. */
@@ -21,18 +22,18 @@ const slots = (all) => {
   return racks;
 };
 
-const slot = (all) => (at) => el('li', { title: `${CARE[all.care[at]].word}, power ${POWER[all.power[at]].word}` },
-  mark(CARE[all.care[at]]), node(all.name[at]), el('span', { class: 'heard' }, CARE[all.care[at]].word),
-  el('span', { class: 'sub' }, `${all.states[all.state[at]]} · ${['?', 'off', 'on'][all.power[at]]}`));
+const slot = (all) => (at) => el('li', {},
+  mark(CARE[all.care[at]]), node(all.name[at]), el('span', { class: 'heard' }, perishable(CARE[all.care[at]].word)),
+  el('span', { class: 'sub' }, `${all.states[all.state[at]]} · `, lastKnown(POWER[all.power[at]].word)));
 
 const rack = (one, all, places = []) => {
   const unknown = one.nodes - one.on - one.off;
   const power = [`${count(one.on)} on`, `${count(one.off)} off`, unknown > 0 && `${count(unknown)} unknown`, one.queued > 0 && `${count(one.queued)} queued`];
   return el('li', { class: 'rack' },
     el('h3', {}, el('a', { href: fleetLink(`rack=${one.name}`) }, one.name), el('small', {}, machines(one.nodes))),
-    el('p', {}, power.filter(Boolean).join(' · ')),
-    one.metered > 0 && el('p', {}, `${count(one.watts)} W`, one.metered < one.nodes && ` from ${count(one.metered)} of ${machines(one.nodes)}`),
-    el('p', {}, one.attention > 0 ? marked(CARE[3], `${count(one.attention)} with problems`) : 'no problems'),
+    el('p', {}, lastKnown(power.filter(Boolean).join(' · '))),
+    one.metered > 0 && el('p', {}, lastKnown(`${count(one.watts)} W`), one.metered < one.nodes && ` from ${count(one.metered)} of ${machines(one.nodes)}`),
+    el('p', {}, one.attention > 0 ? marked(CARE[3], `${count(one.attention)} with problems`) : perishable('no problems')),
     places.length > 0 && el('ul', {}, places.slice(0, SLOTS_MAX).map(slot(all))),
     places.length > SLOTS_MAX && el('p', {}, `and ${count(places.length - SLOTS_MAX)} more`));
 };

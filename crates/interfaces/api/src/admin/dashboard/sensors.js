@@ -1,6 +1,7 @@
 // The sensors of one machine: what is not well, the highest values over time, and all readings by kind. Then its event log.
 
-import { count, drawer, el, section, since, span, table, tag } from './draw.js';
+import { count, drawer, el, section, span, table, tag } from './draw.js';
+import { age } from './freshness.js';
 
 const KINDS = { system: 'System', temperature: 'Temperatures', fan: 'Fans', power: 'Power', disk: 'Disks', memory: 'Memory', leak: 'Leak detectors', voltage: 'Voltages' };
 const HIGHEST = { temperature: 'Highest temperature', fan: 'Fastest fan', power: 'Highest power reading' };
@@ -54,7 +55,8 @@ export const sensors = () => {
   return {
     root,
     show(report) {
-      note.textContent = [report.read_at && `read ${since(report.read_at)} ago`, report.reading && 'reading…'].filter(Boolean).join(', ');
+      const read = report.read_at ? ['read ', age(report.read_at), report.reading ? ' ago, ' : ' ago'] : [];
+      note.replaceChildren(...read, report.reading ? 'reading…' : '');
       problem.textContent = report.problem ?? '';
       problem.hidden = !report.problem;
       drawLog(report.log, () => {
