@@ -51,6 +51,10 @@ impl World {
         self.commands_of(|world| world.power(1, request))
     }
 
+    fn has_logged(&self, words: &str) -> bool {
+        self.history().iter().any(|(_, text)| text.contains(words))
+    }
+
     fn has_own_medium(&self) -> bool {
         self.medium_url().is_some_and(|url| url.starts_with(OWN))
     }
@@ -107,7 +111,7 @@ fn a_reboot_replaces_the_url_before_its_power_off_and_only_once() {
                     .is_none_or(|order| order.persistent)
             );
             assert_eq!(world.commands_of_request(request), [off, ON]);
-            assert_eq!(world.error(), None);
+            assert!(!world.has_logged("Failed"));
         }
     }
 }
@@ -183,11 +187,7 @@ fn a_reboot_without_the_files_leaves_the_machine_running() {
             world.agent.fails = Some("prepare");
         }
         assert_eq!(world.commands_of_request(PowerRequest::Reboot), []);
-        assert!(
-            world.last_error().contains("cannot replace it"),
-            "{}",
-            world.last_error()
-        );
+        assert!(world.has_logged("cannot replace it"));
         assert_eq!(world.commands_of_request(PowerRequest::Off), [OFF]);
     }
 }
@@ -201,7 +201,7 @@ fn a_drive_that_a_failed_replacement_has_emptied_is_filled_at_the_next_start() {
         matches!(commands[..], [BmcCommand::InsertMedia(_)]),
         "{commands:?}"
     );
-    assert!(world.error().is_some());
+    assert!(world.has_logged("Failed to change power state"));
     world.commands.push(EJECT);
     world.rebuild();
     assert_eq!(
@@ -228,9 +228,5 @@ fn unreadable_drives_forbid_no_reboot() {
     let mut world = taken_over(MEDIA);
     world.read_error = Some(declined());
     assert_eq!(world.commands_of_request(PowerRequest::Reboot), [OFF, ON]);
-    let history = world.history();
-    assert!(
-        history.iter().any(|(_, text)| text.contains("boot medium")),
-        "{history:?}"
-    );
+    assert!(world.has_logged("Could not check for an outdated boot medium"));
 }
