@@ -33,7 +33,8 @@ const when = (time) => (time ? new Date(time).toLocaleString() : '');
 const isOpen = (one) => one.status !== 'finished' && one.status !== 'cancelled';
 
 /** @param {Rollout} rollout */
-const purpose = ({ image, runbook, deployment }) => {
+const purpose = ({ image, runbook, deployment, erases }) => {
+  if (erases) return 'Erase and release';
   if (!image) return `Baseline ${runbook}`;
   if (deployment?.keep_data) return `Reinstall ${image}, and keep the data disks`;
   return `Deploy ${image}${deployment?.overwrite ? ', and overwrite machines in use' : ''}`;
@@ -43,7 +44,8 @@ const purpose = ({ image, runbook, deployment }) => {
  * What happens to the machines that wait.
  * @param {Rollout} rollout
  */
-const effectOf = ({ image, deployment }) => {
+const effectOf = ({ image, deployment, erases }) => {
+  if (erases) return 'The waiting machines are released and erased, which destroys all data on their disks.';
   if (!image) return 'The waiting machines are changed and restarted.';
   if (deployment?.keep_data) return 'The waiting machines are reinstalled, which destroys their systems. Their data disks are kept.';
   const inUse = deployment?.overwrite ? 'That includes machines in use.' : 'Machines in use are skipped.';
