@@ -18,14 +18,12 @@ impl Cluster {
         &self,
         state: &mut ClusterState,
         next: u64,
-    ) -> Option<LogId> {
+    ) -> Result<Option<LogId>, String> {
         let entries = self.inner().log.clone().try_get_log_entries(next..).await;
         let mut last_applied = None;
-        for entry in entries.unwrap_or_default() {
+        for entry in entries.map_err(|error| error.to_string())? {
             if let EntryPayload::Normal(bytes) = entry.payload {
-                let Ok(proposals) = decode_proposals(&bytes.0) else {
-                    break;
-                };
+                let proposals = decode_proposals(&bytes.0).map_err(|error| error.to_string())?;
                 let index = LogIndex(entry.log_id.index);
                 for (place, proposal) in (0..=u8::MAX).zip(proposals) {
                     apply(state, Position { index, place }, proposal);
@@ -33,7 +31,7 @@ impl Cluster {
             }
             last_applied = Some(entry.log_id);
         }
-        last_applied
+        Ok(last_applied)
     }
 }
 
@@ -44,7 +42,12 @@ impl LocalRecords for Cluster {
             // The copy can be ahead of this index. `apply` ignores a proposal that it has seen.
             let next = *inner.applied.borrow() + 1;
             let mut state = inner.view.copy();
-            self.apply_rest_of_log(&mut state, next).await;
+            if let Err(error) = self.apply_rest_of_log(&mut state, next).await {
+                tracing::warn!(
+                    error,
+                    "could not read the end of the log; using older records"
+                );
+            }
             state
         })
     }

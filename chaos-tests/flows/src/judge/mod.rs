@@ -226,7 +226,7 @@ impl Judge {
         let is_other = self.shown.0.protections.contains(&ProtectionKind::Identity);
         // The commit of a leak follows its report, and waits for the node's lock.
         let is_stored = self.seen.has_shown_leak || self.seen.has_idled_with_leak;
-        let is_sound = !(self.account.holds(Promised::Leak) && is_stored) && !is_other;
+        let is_sound = !(is_other || self.account.holds(Promised::Leak) && is_stored);
         self.require(is_sound, Guarantee::OrdinaryWorkSucceeds);
     }
 

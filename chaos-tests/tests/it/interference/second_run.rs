@@ -23,7 +23,9 @@ struct Case {
 impl Case {
     fn node(&self, world: &World) -> NodeRecord {
         let id = self.operation.nodes[0].id;
-        world.fleet().with(id, |machine| machine.node().clone())
+        world
+            .fleet()
+            .with(id, |machine| NodeRecord::clone(machine.node()))
     }
 
     /// Disturbs the operation at its stage. Returns whether nothing is left to do.

@@ -245,6 +245,9 @@ pub struct PasswordRequest {
     pub at_once: usize,
     #[serde(default = "default_failures")]
     pub failures: usize,
+    /// That of the preview. `rotate` then changes only nodes of that preview.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub digest: Option<String>,
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -269,6 +272,9 @@ pub struct PasswordPreview {
     pub accounts: Vec<BmcAccount>,
     pub rejected: Vec<RejectedNode>,
     pub warnings: Vec<String>,
+    /// Only for `rotate`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub digest: Option<String>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

@@ -270,6 +270,7 @@ impl PasswordCommand {
                     file,
                     at_once: run.at_once,
                     failures: *failures,
+                    digest: None,
                 };
                 (admin, run, body)
             }
@@ -281,6 +282,7 @@ impl PasswordCommand {
                     file: Some(read(file)?),
                     at_once: run.at_once,
                     failures: u32::MAX as usize,
+                    digest: None,
                 };
                 (admin, run, body)
             }
@@ -308,6 +310,7 @@ impl PasswordCommand {
             return operator.run_bulk(PATH, &body, out).await;
         };
         review(&operator, &preview, yes, print)?;
+        body.digest.clone_from(&preview.digest);
         let Some(path) = save else {
             return operator.run_bulk(PATH, &body, out).await;
         };
@@ -363,6 +366,7 @@ impl AdminClient {
             file: None,
             at_once: READS_MAX,
             failures: u32::MAX as usize,
+            digest: None,
         };
         let mut preview: wire::PasswordPreview =
             self.call(&format!("{PATH}/preview"), &body).await?;

@@ -7,7 +7,7 @@
 use super::conversation::Conversation;
 use super::decode;
 use baton_model::json::Json;
-use baton_model::machine::{BmcError, Findings};
+use baton_model::machine::{BmcError, ErrorClass, Findings};
 use baton_model::node::bios::{PENDING, as_text};
 use serde_json::{Map, Value, json};
 
@@ -92,7 +92,7 @@ impl Conversation<'_> {
             .await
         {
             // A broken settings resource must not hide the versions and the current settings.
-            Err(BmcError::Garbled { .. }) => None,
+            Err(error) if error.class() != ErrorClass::NeedsOperator => None,
             next => next?,
         };
         let reset_pending = is_reset_pending(&bios);

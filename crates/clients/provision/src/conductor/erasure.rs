@@ -142,8 +142,10 @@ mod tests {
         let target = json!({"logical_disks": [{"is_root_volume": true}]});
         let step = json!({IN_BAND: true, RAID_TARGET: target});
         let step = step.as_object().map(Json::from_map).unwrap();
-        let mut node = NodeRecord::default();
-        node.properties = Json::parse(r#"{"root_device": {"serial": "A"}}"#).unwrap();
+        let node = NodeRecord {
+            properties: Json::parse(r#"{"root_device": {"serial": "A"}}"#).unwrap(),
+            ..NodeRecord::default()
+        };
         let mut document = NodeDocument::default();
         add_raid_target(&mut document, &node, &step);
         let sent = document.node.to_map().remove("target_raid_config");

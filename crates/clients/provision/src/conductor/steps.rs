@@ -13,7 +13,7 @@ use crate::image::{AgentImage, Image, ImageError, ImageRequest};
 use crate::serve::{Files, Item};
 use baton_config::sections::CollectLogs;
 use baton_model::authority::authors;
-use baton_model::disks::{CONFIG_DRIVE_BYTES, ERASE_STEP, Work};
+use baton_model::disks::{ERASE_STEP, Work};
 use baton_model::hardware::{DeployInterface, PowerDriver};
 use baton_model::json::Json;
 use baton_model::machine::{AgentSteps, BootMode, CallResponse, Flow, Inventory, ProvisionError};
@@ -476,9 +476,8 @@ impl Inner {
             && let Some(DiskImage::Served(image)) = Box::pin(self.find_image(node)).await?
         {
             let image = Box::pin(self.images_for(node.id).complete(image)).await?;
-            let has_drive = node.instance_info.summary_map().contains_key("configdrive");
-            let drive_bytes = if has_drive { CONFIG_DRIVE_BYTES } else { 0 };
-            work.needed_bytes = Some(image.bytes().saturating_add(drive_bytes));
+            // Without a config drive: the dump of a whole disk can have a partition for it.
+            work.needed_bytes = Some(image.bytes());
         }
         Ok(work)
     }

@@ -209,7 +209,8 @@ impl Kind for Deploy {
             };
         }
         let is_awaited = self.wanted.awaited.contains(&node.id);
-        if self.runs_on(node) && (has_deployed || is_awaited || !self.wanted.overwrite) {
+        let is_done = self.runs_on(node) && (has_deployed || !self.wanted.overwrite);
+        if is_done || is_awaited && self.has_image(node) {
             let waits = self.wanted.wait_minutes.is_some() && !self.is_dry_run;
             let (text, stage) = match has_deployed {
                 true if waits && node.system.is_some() => ("active", Stage::Deploy(Booting)),
@@ -316,7 +317,9 @@ impl Deploy {
     #[must_use]
     pub fn is_in_progress(&self, node: &NodeRecord) -> bool {
         let waits = self.wanted.wait_minutes.is_some();
-        self.is_deploying(node) && !node.maintenance || waits && self.is_silent(node)
+        let is_deploying = matches!(node.provision_state, State::Deploying | State::WaitCallBack)
+            && self.has_source(&node.instance_info.summary_map());
+        is_deploying && !node.maintenance || waits && self.is_silent(node)
     }
 
     fn is_deploying(&self, node: &NodeRecord) -> bool {
@@ -328,12 +331,21 @@ impl Deploy {
         node.provision_state == State::Active && self.is_same_image(&node.installed_image())
     }
 
+    /// Like [`Self::runs_on`], whatever the keys and the user data.
+    fn has_image(&self, node: &NodeRecord) -> bool {
+        node.provision_state == State::Active && self.has_source(&node.installed_image())
+    }
+
+    fn has_source(&self, info: &Map<String, Value>) -> bool {
+        info.get("image_source") == self.info.get("image_source")
+    }
+
     /// Whether a machine in service has this image, and its system has not reported its start.
     fn is_silent(&self, node: &NodeRecord) -> bool {
         let system = node.system.as_ref();
         system.is_some_and(|system| system.started.is_none())
             && !node.maintenance
-            && self.runs_on(node)
+            && self.has_image(node)
     }
 
     fn is_set_in(&self, node: &NodeRecord) -> bool {
@@ -341,8 +353,7 @@ impl Deploy {
     }
 
     fn is_same_request(&self, info: &Map<String, Value>) -> bool {
-        let is_same = |key| info.get(key) == self.info.get(key);
-        is_same(DIGEST) && is_same("image_source")
+        info.get(DIGEST) == self.info.get(DIGEST) && self.has_source(info)
     }
 
     /// The file behind a URL can change. That counts only if the operator has named the new file by
@@ -359,7 +370,8 @@ impl Deploy {
     /// Waits until the system of an `active` node has reported its start.
     fn wait_for_system(&self, view: &View<'_>) -> Next<Stage> {
         let node = view.node;
-        let system = node.system.as_ref().filter(|_| self.is_set_in(node));
+        let is_ours = self.is_set_in(node) || self.wanted.awaited.contains(&node.id);
+        let system = node.system.as_ref().filter(|_| is_ours);
         let system = system.ok_or(CHANGED)?;
         let minutes = u64::from(self.wanted.wait_minutes.unwrap_or_default());
         if let Some(started) = system.started {

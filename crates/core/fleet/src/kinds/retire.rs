@@ -102,7 +102,7 @@ impl Kind for Retire<'_> {
                 provided,
             } if provided.owes_erasure(node) => {
                 return Err(Failure::skipped(
-                    "its erasure is still owed; `baton release` repeats it, and the exact name removes the node without it",
+                    "its erasure is still owed; `baton release --erase` does it, and the exact name removes the node without it",
                 ));
             }
             Self::Remove { .. } => {

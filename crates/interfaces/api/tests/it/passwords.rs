@@ -1,7 +1,9 @@
 //! The bulk action `passwords`, while other users edit the same nodes.
 
+use crate::admin::{admin, admin_request};
 use crate::bulk::post;
 use crate::world::{Cluster, World};
+use axum::http::Method;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use baton_model::command::{Command, EditNode, NodeChange};
@@ -173,4 +175,17 @@ async fn a_rotation_over_ipmi_takes_at_most_16_bytes() {
     assert_eq!(passwords(&world.cluster, a), ["old"]);
     rotate(&world, "Sixteen-bytes-16").await;
     assert_eq!(passwords(&world.cluster, a), ["Sixteen-bytes-16"]);
+}
+
+#[tokio::test]
+async fn a_rotation_takes_no_node_that_its_preview_has_not_shown() {
+    let (world, _) = blades().await;
+    let body = json!({"action": "rotate", "select": "a"});
+    let path = "/admin/v1/bulk/passwords/preview";
+    let (_, preview) = admin_request(&admin(&world), Method::POST, path, Some(body)).await;
+    let preview: Value = serde_json::from_slice(&preview).expect("JSON");
+    let file = BASE64_STANDARD.encode("name,password\nb,new\n");
+    let body =
+        json!({"action": "rotate", "select": "b", "file": file, "digest": preview["digest"]});
+    assert_eq!(post(&world, "passwords", None, body).await.0, 409);
 }

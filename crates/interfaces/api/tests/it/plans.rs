@@ -113,6 +113,31 @@ async fn a_static_address_that_is_in_use_gets_a_warning_in_any_notation() {
 }
 
 #[tokio::test]
+async fn an_edit_that_erases_reaches_the_host_of_a_conductor_only_by_its_name() {
+    use Verb::{Adopt, Clean, Delete, Done, Manage};
+    let world = World::new();
+    for name in ["web-1", "web-2"] {
+        let body = json!({"name": name, "driver": "ipmi", "deploy_interface": "direct"});
+        let created = world.post("/v1/nodes", body).await.expect(201).json();
+        let node = NodeId(serde_json::from_value(created["uuid"].clone()).expect("a UUID"));
+        for verb in [Manage, Done, Adopt, Done, Delete, Clean, Done] {
+            let change = NodeChange::Provision { verb, target: None };
+            world.cluster.act(node, vec![change]);
+        }
+    }
+    let mac = CONDUCTOR_MAC.map(|byte| format!("{byte:02X}")).join(":");
+    let host = world.get("/v1/nodes/web-2").await.json();
+    let port = json!({"node_uuid": host["uuid"], "address": mac});
+    world.post("/v1/ports", port).await.expect(201);
+    let edit = json!({"patch": [{"op": "add", "path": "/lessee", "value": "red"}]});
+    for (select, lent) in [("web-*", "web-1"), ("web-2", "web-1 web-2")] {
+        let body = json!({"select": select, "edit": edit});
+        let (_, lines) = post(&world, "edit", None, body).await;
+        assert_eq!(names(&world, "lessee=red").await, lent, "{lines}");
+    }
+}
+
+#[tokio::test]
 async fn the_host_of_a_conductor_is_erased_only_by_its_name() {
     let world = World::new();
     world.enroll("web-1").await;

@@ -59,6 +59,12 @@ async fn a_silent_system_stops_the_second_run_although_the_filter_leaves_it_out(
     assert_eq!(summary["causes"][0]["nodes"], json!(["n3"]), "{summary}");
     assert_eq!(verbs(&world), []);
 
+    let mut corrected = overwrite(Some(1));
+    corrected["user_data"] = "#cloud-config\ntimezone: UTC\n".into();
+    let summary = deploy(&world, ROLLOUT, corrected).await;
+    assert_eq!(summary["causes"][0]["nodes"], json!(["n3"]), "{summary}");
+    assert_eq!(verbs(&world), []);
+
     let mut wanted = overwrite(Some(1));
     wanted["detach"] = true.into();
     deploy(&world, ROLLOUT, wanted).await;

@@ -173,6 +173,21 @@ async fn a_changed_password_causes_no_third_refusal_within_a_minute() {
 }
 
 #[tokio::test]
+async fn a_bmc_that_restarts_gets_a_login_as_soon_as_it_is_back() {
+    let scene = Scene::new().await;
+    let password = scene.bmc.state().password.clone();
+    assert_eq!(scene.read().await, Ok(PowerReading::On));
+    scene.bmc.state().sessions.clear();
+    scene.bmc.state().password = "not loaded yet".to_owned();
+    scene.login_status.store(503, Ordering::Relaxed);
+    assert!(matches!(scene.read().await, Err(BmcError::Busy { .. })));
+    scene.login_status.store(0, Ordering::Relaxed);
+    assert!(matches!(scene.read().await, Err(BmcError::Refused { .. })));
+    scene.bmc.state().password = password;
+    assert_eq!(scene.read().await, Ok(PowerReading::On));
+}
+
+#[tokio::test]
 async fn a_password_that_has_never_worked_is_refused_by_basic_authentication() {
     for login_status in [500, 503] {
         let server = Server::plain(move |seen| {

@@ -47,7 +47,12 @@ pub fn allocations(
     let reinstalls = overwrites && state.has(Feature::KeptAllocations);
     let taken = |node: &Arc<NodeRecord>| {
         let allocation = node.allocation_uuid?;
-        (reinstalls && has_system(node) || selector_names(select, node)).then_some(allocation)
+        // A reinstallation can have been interrupted after its undeployment.
+        let claim = state.objects().get(Kind::Allocation, allocation);
+        let was_used =
+            claim.is_some_and(|claim| node.provision_updated_at > Some(claim.created_at));
+        let is_reinstalled = reinstalls && (has_system(node) || was_used);
+        (is_reinstalled || selector_names(select, node)).then_some(allocation)
     };
     nodes.iter().filter_map(taken).collect()
 }

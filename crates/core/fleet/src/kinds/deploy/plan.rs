@@ -6,7 +6,7 @@ use super::finding::Finding;
 use super::network::Network;
 use super::raid::{self, Arrays};
 use super::{first_boot, fit, keep_data};
-use baton_model::disks::{CONFIG_DRIVE_BYTES, NEXT_IMAGE};
+use baton_model::disks::NEXT_IMAGE;
 use baton_model::nic::stored_inventory;
 use baton_model::node::record::NodeRecord;
 use baton_model::rollout::Deployment;
@@ -128,9 +128,7 @@ impl Plan {
             let is_needed = has_system || !node.holders().is_empty();
             return Map::from_iter(is_needed.then(|| (NEXT_IMAGE.to_owned(), false.into())));
         }
-        let bytes = wanted.facts.bytes;
-        let needed = bytes.map(|bytes| bytes.saturating_add(CONFIG_DRIVE_BYTES));
-        Map::from_iter([(NEXT_IMAGE.to_owned(), needed.into())])
+        Map::from_iter([(NEXT_IMAGE.to_owned(), wanted.facts.bytes.into())])
     }
 
     /// Returns why the machine is not deployed.

@@ -312,7 +312,7 @@ impl Plan {
 
     /// Returns what the change would do.
     #[must_use]
-    pub fn preview(self, warnings: Vec<String>) -> PasswordPreview {
+    pub fn preview(self, warnings: Vec<String>, digest: Option<String>) -> PasswordPreview {
         let accounts = self
             .accounts
             .into_iter()
@@ -325,6 +325,7 @@ impl Plan {
             accounts: accounts.collect(),
             rejected: self.rejected,
             warnings,
+            digest,
         }
     }
 

@@ -3,6 +3,9 @@
 use super::blocking;
 use super::survey::ask;
 use crate::admin::Admin;
+use crate::admin::caller::Caller;
+use baton_admin_types::BulkRequest;
+use baton_fleet::backend::Backend as _;
 use baton_fleet::bulk::Operation;
 use baton_fleet::kinds::deploy::ConductorHosts;
 use baton_fleet::kinds::selector_names;
@@ -10,6 +13,7 @@ use baton_model::boot_report::has_port;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::NodeId;
 use baton_model::machine::{Call, CallResponse};
+use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::state::ClusterState;
 use std::sync::Arc;
@@ -37,6 +41,38 @@ pub(super) fn spare_by_ports(
         _ => true,
     });
     warnings
+}
+
+/// Removes and reports the hosts that an edit of the owner or the lessee can have erased.
+pub(super) fn spare_in_edit(
+    caller: &Caller,
+    records: &ClusterState,
+    request: &BulkRequest,
+    nodes: &[Arc<NodeRecord>],
+    operation: &mut Operation<NodeId>,
+) {
+    let mut patch = request.edit.iter().flat_map(|edit| &edit.patch);
+    if !patch.any(|change| change["path"] == "/owner" || change["path"] == "/lessee") {
+        return;
+    }
+    let conductors = ConductorHosts::of(&caller.admin.ports.cluster.report());
+    let provided = caller.provided();
+    let provided = provided.without_runbook().unwrap_or(provided);
+    let is_edited = |node: &&Arc<NodeRecord>| {
+        let may_be_erased = node.provision_state == ProvisionState::Available
+            && !node.holders().former.is_empty()
+            && provided.separates(node)
+            && !selector_names(&request.select, node);
+        let conductor = may_be_erased
+            .then(|| conductors.on(records, node))
+            .flatten();
+        if let Some(conductor) = conductor {
+            operation.report(node, &format!("warning: it {}", left_out(conductor)));
+        }
+        conductor.is_none()
+    };
+    let edited = Vec::from_iter(nodes.iter().filter(is_edited).map(|node| node.id));
+    operation.keep(edited.into_iter());
 }
 
 /// Asks the BMCs of the nodes without a port for their network cards. Reports the hosts among

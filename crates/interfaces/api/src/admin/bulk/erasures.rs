@@ -14,8 +14,10 @@ use baton_model::state::ClusterState;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The records in a summary end after this many disks, or about 4 MiB. The history has the others.
+/// The records in a summary name this many disks, which are about 4 MiB. Further records are short.
 const DISKS_MAX: usize = 10_000;
+
+const SHORTENED: &str = "its disks are left out here; `baton history` has them";
 
 /// Stores the erasure of these nodes as a rollout, and ends the `operation` of its client.
 pub(super) async fn detach(
@@ -76,10 +78,14 @@ fn describe<'a>(
         event: record.to_string(),
     };
     let mut disks = 0;
-    let has_room = |one: &wire::Erasure| {
+    let limit = |mut one: wire::Erasure| {
         // The rest of a record is as long as two disks.
         disks += one.disks.len() + 2;
-        disks <= DISKS_MAX
+        if disks > DISKS_MAX {
+            (one.disks, one.event) = (Vec::new(), SHORTENED.into());
+            one.warnings.push(SHORTENED.into());
+        }
+        one
     };
-    records.map(erasure).take_while(has_room).collect()
+    records.map(erasure).map(limit).collect()
 }

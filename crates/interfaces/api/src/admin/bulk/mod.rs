@@ -35,7 +35,7 @@ use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
 use baton_model::precondition::Confirmation;
 use baton_model::state::ClusterState;
-use conductor_hosts::{spare_by_cards, spare_by_ports};
+use conductor_hosts::{spare_by_cards, spare_by_ports, spare_in_edit};
 use deploy::{Checked, Prepared};
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -331,6 +331,7 @@ pub(super) async fn run(
             summary.erasures = erasures::after(&state.copy(), &before);
         });
     }
+    blocking(|| spare_in_edit(&caller, &records, &request, &plan.nodes, &mut operation));
     let ids = plan.nodes.iter().map(|node| node.id);
     let may_act_alone = request.without_majority.then(|| ids.collect());
     tokio::spawn(async move {

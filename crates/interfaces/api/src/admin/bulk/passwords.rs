@@ -2,6 +2,7 @@
 //! elsewhere. The passwords come from a file. Sending the same request again continues the change.
 
 use crate::admin::caller::Caller;
+use crate::admin::digest::{self, Confirmed};
 use crate::admin::error::AdminError;
 use crate::admin::fleet::selected;
 use crate::admin::typed::{JsonBody, JsonReply, JsonResult, Lines};
@@ -21,12 +22,18 @@ use std::sync::Arc;
 /// The path of the action, and the beginning of the path of its preview.
 pub(in crate::admin) const PATH: &str = "/admin/v1/bulk/passwords";
 
-/// Returns the plan, and the warning of the selector.
+/// What a preview says about the selector of a rotation.
+#[derive(Default)]
+struct Selection {
+    warning: Option<String>,
+    digest: Option<String>,
+}
+
 fn plan(
     admin: &Admin,
     request: &PasswordRequest,
     is_preview: bool,
-) -> Result<(Plan, Option<String>), AdminError> {
+) -> Result<(Plan, Selection), AdminError> {
     let state = admin.ports.state.copy();
     let read = |file: &String| {
         let file = BASE64.decode(file.as_bytes());
@@ -36,10 +43,17 @@ fn plan(
     };
     let rows = request.file.as_ref().map(read).transpose()?;
     match (request.action, &request.select, rows.map(|file| file.rows)) {
-        (PasswordAction::Set, None, Some(rows)) => Ok((Plan::to_set(&state, rows), None)),
+        (PasswordAction::Set, None, Some(rows)) => {
+            Ok((Plan::to_set(&state, rows), Selection::default()))
+        }
         (PasswordAction::Rotate, Some(select), rows) if is_preview || rows.is_some() => {
-            let (nodes, warning) = selected(admin, select)?;
-            Ok((Plan::to_rotate(&state, nodes, rows), warning))
+            let (mut nodes, warning) = selected(admin, select)?;
+            Confirmed::new(request.digest.as_deref())?.narrow(&mut nodes)?;
+            let digest = Some(digest::of_nodes(&nodes));
+            Ok((
+                Plan::to_rotate(&state, nodes, rows),
+                Selection { warning, digest },
+            ))
         }
         _ => Err(AdminError::bad(
             "`set` takes `file`, and `rotate` also `select`.",
@@ -52,7 +66,7 @@ async fn prepare<T: DeserializeOwned + Into<PasswordRequest> + Send + 'static>(
     admin: &Arc<Admin>,
     body: JsonBody<T>,
     is_preview: bool,
-) -> Result<(PasswordRequest, Plan, Option<String>), AdminError> {
+) -> Result<(PasswordRequest, Plan, Selection), AdminError> {
     let permit = Arc::clone(&admin.file_reads).acquire_owned().await;
     admin.ports.proposer.barrier().await?;
     let admin = Arc::clone(admin);
@@ -60,8 +74,8 @@ async fn prepare<T: DeserializeOwned + Into<PasswordRequest> + Send + 'static>(
         let _permit = permit;
         let example = r#"{"action": "set", "file": "<base64>"}"#;
         let request = body.parse(example)?.into();
-        let (plan, warning) = plan(&admin, &request, is_preview)?;
-        Ok((request, plan, warning))
+        let (plan, selection) = plan(&admin, &request, is_preview)?;
+        Ok((request, plan, selection))
     });
     let failed = |_| AdminError::new(StatusCode::INTERNAL_SERVER_ERROR, "The file is unreadable.");
     planned.await.map_err(failed)?
@@ -72,8 +86,10 @@ pub(in crate::admin) async fn preview(
     State(admin): AdminState,
     body: JsonBody<PasswordRequest>,
 ) -> JsonResult<PasswordPreview> {
-    let (_, plan, warning) = prepare(&admin, body, true).await?;
-    Ok(JsonReply::of(&plan.preview(Vec::from_iter(warning))))
+    let (_, plan, Selection { warning, digest }) = prepare(&admin, body, true).await?;
+    Ok(JsonReply::of(
+        &plan.preview(Vec::from_iter(warning), digest),
+    ))
 }
 
 /// `POST /admin/v1/bulk/passwords`

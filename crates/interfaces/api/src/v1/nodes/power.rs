@@ -131,7 +131,8 @@ async fn ask_and_decide(
     let node = present.as_deref().unwrap_or(node);
     let contradiction = |instance| notifier.contradiction(instance, request.power);
     let evidence = Evidence {
-        author,
+        // The node can have got another server during the wait.
+        author: author.filter(|_| node.instance_uuid == server),
         contradiction: node.instance_uuid.and_then(contradiction),
         sends_events: notifier.is_sending(),
     };
