@@ -109,9 +109,11 @@ fn the_error_of_a_failed_boot_has_the_last_lines_of_the_console() {
             "deploy_kernel": "http://127.0.0.1/kernel", "deploy_ramdisk": "http://127.0.0.1/ramdisk",
         },
     });
-    eventually("the node to be created", || {
+    let node = eventually("the node to be created", || {
         exchange(port, "POST", "/v1/nodes", &node.to_string())
     });
+    let card = json!({"node_uuid": node["uuid"], "address": "52:54:00:00:00:01"});
+    exchange(port, "POST", "/v1/ports", &card.to_string()).expect("accepted");
     for (verb, state) in [("manage", "manageable"), ("provide", "clean failed")] {
         let verb = json!({ "target": verb }).to_string();
         exchange(port, "PUT", "/v1/nodes/stuck/states/provision", &verb).expect("accepted");

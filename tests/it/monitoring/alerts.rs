@@ -167,10 +167,10 @@ fn a_failed_rack_and_repeated_crashes_raise_critical_alerts_and_orderly_restarts
     inject(&dev, "all", &json!({"kind": "broken", "part": "fan"}));
     monitor.await_alerts(&["BatonRackFails"]);
 
-    baton(&dev, "power on sim-00000");
+    baton(&dev, "power off sim-00000 --emergency --lockout");
     baton(&dev, "edit sim-00000 --set disable_power_off:=true --yes");
-    let lockout = ["power", "off", "sim-00000", "--emergency", "--lockout"];
-    assert!(!dev.baton(1, &lockout).status.success());
+    let button = json!({"machines": "0", "state": "on"}).to_string();
+    exchange(dev.control(), "PUT", "/v1/power", &button).unwrap();
     monitor.await_alerts(&["BatonMachineStillRuns"]);
 }
 

@@ -6,7 +6,9 @@ use baton_chaos_tests::invariants;
 use baton_chaos_tests::operations::{Action, Attempt, Interference, Operation};
 use baton_chaos_tests::plant::Plant;
 use baton_chaos_tests::world::World;
-use baton_model::node::provision::ProvisionState::{self, Active, Available, CleanFailed};
+use baton_model::node::provision::ProvisionState::{
+    self, Active, Available, CleanFailed, InspectFailed,
+};
 use baton_model::node::record::NodeRecord;
 use serde_json::json;
 
@@ -106,7 +108,20 @@ fn check(action: Action, state: ProvisionState, stages: usize) {
     wait_until_quiet(world);
     assert!(responses.iter().all(|response| response.is_accepted()));
 
+    // A broken lock leaves the ramdisk running.
+    for case in cases.iter_mut().filter(|case| case.fails) {
+        if action == Action::Enroll && case.node(world).provision_state == InspectFailed {
+            case.run(world, Action::Off);
+        }
+    }
+    wait_until_quiet(world);
+
     cases.iter_mut().for_each(|case| case.run(world, action));
+    // The machines of a rollout begin when its request has ended.
+    assert!(world.wait(LIMIT_MS, 50, |_| {
+        let mut responses = cases.iter().flat_map(|case| &case.operation.response);
+        responses.all(|response| response.has_ended())
+    }));
     wait_until_quiet(world);
     let mut unfinished = Vec::new();
     for case in &cases {
@@ -122,7 +137,8 @@ fn check(action: Action, state: ProvisionState, stages: usize) {
             ));
         }
     }
-    assert!(unfinished.is_empty(), "{unfinished:#?}");
+    let trace = world.trace().lines().join("\n");
+    assert!(unfinished.is_empty(), "{trace}\n{unfinished:#?}");
     assert_eq!(invariants::check_machines(world), []);
 }
 

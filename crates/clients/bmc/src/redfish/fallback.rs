@@ -74,10 +74,7 @@ impl Conversation<'_> {
             return self.refused(response);
         }
         let now = Instant::now();
-        self.set_basic_state(match (fallback.failure, has_opened_session) {
-            (LoginFailure::Busy, Some(true)) => BasicState::NotReady(now),
-            _ => BasicState::Refused(now),
-        });
+        self.set_basic_state(BasicState::Refused(now));
         // That explains it if the BMC delays the next login.
         history.with(self.target, |account| account.refused_at = Some(now));
         fallback.login_error

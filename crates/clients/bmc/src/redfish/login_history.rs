@@ -45,9 +45,6 @@ pub(super) enum BasicState {
     Accepted,
     /// The caller has not counted this refusal, because the password may be right.
     Refused(Instant),
-    /// Like `Refused`, for a password that has worked, at a BMC that was too busy for a login. A
-    /// BMC that restarts does that, so its next logins get no pause.
-    NotReady(Instant),
 }
 
 #[derive(Default)]
@@ -111,9 +108,7 @@ impl Account {
     fn is_basic_blocked(&self, target: &RedfishTarget) -> bool {
         match self.basic_state(target) {
             Some(BasicState::Sent(at)) => at.elapsed() < LOGIN_WAIT,
-            Some(BasicState::Refused(at) | BasicState::NotReady(at)) => {
-                at.elapsed() < LOCKOUT_WINDOW
-            }
+            Some(BasicState::Refused(at)) => at.elapsed() < LOCKOUT_WINDOW,
             Some(BasicState::Accepted) | None => false,
         }
     }

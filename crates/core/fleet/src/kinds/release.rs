@@ -157,7 +157,12 @@ impl Kind for Release {
         let (request, next) = match state {
             _ if can_undeploy => (Request::verb(Verb::Delete), Stage::Undeploying),
             _ if node.has_instance() => {
-                let text = format!("it is {state} and belongs to an instance or an allocation");
+                let text = match node.allocation_uuid {
+                    Some(id) => format!(
+                        "it is {state} and belongs to an allocation; `baton api -X DELETE allocations/{id}` ends that"
+                    ),
+                    None => format!("it is {state} and belongs to an instance"),
+                };
                 return Err(Failure::skipped(text));
             }
             State::Available if !must_overwrite => return end("available"),

@@ -220,6 +220,14 @@ impl NodeRecord {
         if self.runs_image() || is_deploying && old.runs_image() {
             // A running instance takes its data to another project.
             if is_changed && uses_disks(self) {
+                // So it does with what earlier instances of its holder have left.
+                let moved = holders
+                    .instance
+                    .take()
+                    .filter(|old| *old != Holder::of(self));
+                holders
+                    .former
+                    .retain(|former| Some(former) != moved.as_ref());
                 (holders.instance, holders.has_run) = (Some(Holder::of(self)), true);
             }
         } else if is_deploying && begins_to_write() && uses_disks(self) {

@@ -126,6 +126,18 @@ async fn only_the_filter_on_the_image_may_empty_the_selection() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_failed_machine_that_the_selector_leaves_out_is_no_finished_job() {
+    let (world, nodes) = interrupted_rollout(true).await;
+    fail(&world, nodes[0], Verb::Rebuild);
+    let wanted = json!({"image": "https://h/new", "ssh_keys": [KEY], "overwrite": true});
+    let body = json!({"select": "n1 n3 state=active image!=new", "deploy": wanted});
+    let (status, text) = post(&world, "deploy", None, body.clone()).await;
+    assert!(status == 409 && text.contains("n1 has failed"), "{text}");
+    baton(&world, "maintenance on n1").await;
+    assert_eq!(post(&world, "deploy", None, body).await.0, 200);
+}
+
 #[tokio::test]
 async fn the_status_advises_no_erasure_after_a_failed_reinstallation() {
     let (world, nodes) = interrupted_rollout(true).await;

@@ -47,6 +47,22 @@ async fn only_its_exact_name_deploys_an_allocated_machine_also_after_a_failure()
 }
 
 #[tokio::test]
+async fn a_pattern_continues_only_the_interrupted_reinstallation_of_an_allocated_machine() {
+    for (info, result) in [(json!({NEXT_IMAGE: false}), "done"), (json!({}), "failed")] {
+        let (world, node) = allocated().await;
+        let info = info.as_object().map(Json::from_map).expect("an object");
+        let cleaning = [Verb::Manage, Verb::Provide, Verb::Done];
+        let mut changes =
+            Vec::from(cleaning.map(|verb| NodeChange::Provision { verb, target: None }));
+        changes.push(NodeChange::InternalInfo(info));
+        world.cluster.act(node, changes);
+        let wanted = json!({"image": "https://h/one", "overwrite": true});
+        let summary = deploy(&world, "n*", wanted).await;
+        assert_eq!(summary[result], 1, "{summary}");
+    }
+}
+
+#[tokio::test]
 async fn a_machine_that_nova_has_claimed_is_refused_also_by_its_name() {
     let world = World::new();
     world.node_after("n1", &["manage", "provide"]).await;

@@ -107,11 +107,18 @@ fn inventory(guest: &Guest) -> Value {
     } else {
         480
     };
+    // The first disk stands for the first volume of a controller.
+    let volume = guest.shared.bmc(number);
+    let volume = volume.and_then(|bmc| bmc.redfish.jobs.first_volume_wwn(&bmc.core));
     let disk = |(letter, (gib, serial)): (char, (u64, String))| {
-        json!({
+        let mut disk = json!({
             "name": format!("/dev/sd{letter}"), "size": gib << 30, "rotational": false,
             "model": "Simulated Disk", "serial": serial,
-        })
+        });
+        if let Some(wwn) = volume.as_ref().filter(|_| letter == 'a') {
+            disk["wwn_with_extension"] = format!("0x{}", wwn.to_lowercase()).into();
+        }
+        disk
     };
     let disks = ('a'..='z').zip(hardware.disks(number, system_gib));
     // The kernel numbers the arrays of another system from 127 down. The EFI partition and mdadm's

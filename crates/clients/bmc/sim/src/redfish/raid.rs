@@ -49,7 +49,16 @@ fn drives(base: &str) -> Vec<Value> {
         .collect()
 }
 
+fn wwn(core: &Core, volume: u32) -> String {
+    format!("6{:023X}{volume:08X}", core.number)
+}
+
 impl Raid {
+    /// Returns the WWN of the oldest volume.
+    pub(super) fn first_wwn(&self, core: &Core) -> Option<String> {
+        self.0.keys().next().map(|id| wwn(core, *id))
+    }
+
     /// Whether the BMC applies RAID changes only during the next boot of its machine.
     pub(super) fn needs_restart(core: &Core) -> bool {
         core.personality.file == "idrac"
@@ -213,7 +222,8 @@ impl Raid {
                 Some((id, volume)) => {
                     let mut volume = volume.clone();
                     volume["Id"] = id.to_string().into();
-                    volume["Identifiers"] = json!([{"DurableNameFormat": "NAA", "DurableName": format!("6{:023X}{id:08X}", core.number)}]);
+                    volume["Identifiers"] =
+                        json!([{"DurableNameFormat": "NAA", "DurableName": wwn(core, *id)}]);
                     volume
                 }
                 None => drive(core, model, below.strip_prefix("/Drives/")?.parse().ok()?)?,

@@ -144,13 +144,19 @@ async fn the_systems_of_a_bmc_share_one_attempt() {
 
 #[tokio::test]
 async fn a_changed_password_causes_no_third_refusal_within_a_minute() {
+    for code in ["SessionLimitExceeded", "ServiceTemporarilyUnavailable"] {
+        change_password_at_a_busy_bmc(format!("Base.1.8.{code}")).await;
+    }
+}
+
+async fn change_password_at_a_busy_bmc(code: String) {
     let bmc = FakeBmc::new();
     let handler = bmc.handler();
     let full = bmc.clone();
     // This BMC counts its sessions before it checks the password.
     let server = Server::plain(move |seen| {
         if full.state().sessions_max == 0 && seen.line() == LOGIN {
-            return error(503, "Base.1.8.SessionLimitExceeded", "too many");
+            return error(503, &code, "no");
         }
         handler(seen)
     })
@@ -170,21 +176,6 @@ async fn a_changed_password_causes_no_third_refusal_within_a_minute() {
     assert!(server.take_lines().is_empty());
     advance(Duration::from_secs(76)).await;
     assert!(matches!(read().await, Err(BmcError::Refused { .. })));
-}
-
-#[tokio::test]
-async fn a_bmc_that_restarts_gets_a_login_as_soon_as_it_is_back() {
-    let scene = Scene::new().await;
-    let password = scene.bmc.state().password.clone();
-    assert_eq!(scene.read().await, Ok(PowerReading::On));
-    scene.bmc.state().sessions.clear();
-    scene.bmc.state().password = "not loaded yet".to_owned();
-    scene.login_status.store(503, Ordering::Relaxed);
-    assert!(matches!(scene.read().await, Err(BmcError::Busy { .. })));
-    scene.login_status.store(0, Ordering::Relaxed);
-    assert!(matches!(scene.read().await, Err(BmcError::Refused { .. })));
-    scene.bmc.state().password = password;
-    assert_eq!(scene.read().await, Ok(PowerReading::On));
 }
 
 #[tokio::test]

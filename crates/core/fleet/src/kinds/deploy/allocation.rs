@@ -1,6 +1,7 @@
 //! Machines that an allocation has claimed. A deployment takes one that the operator names.
 
 use crate::kinds::selector_names;
+use baton_model::disks::NEXT_IMAGE;
 use baton_model::level::Feature;
 use baton_model::node::provision::ProvisionState::{DeployFailed, Error};
 use baton_model::node::record::NodeRecord;
@@ -35,6 +36,14 @@ pub fn is_in_use(node: &NodeRecord, select: &str) -> bool {
     has_system(node) || node.has_instance() && !selector_names(select, node)
 }
 
+/// Whether a reinstallation has undeployed the node under its present allocation.
+fn is_between_images(state: &ClusterState, node: &NodeRecord) -> bool {
+    let claim = node.allocation_uuid;
+    let claim = claim.and_then(|id| state.objects().get(Kind::Allocation, id));
+    claim.is_some_and(|claim| node.provision_updated_at > Some(claim.created_at))
+        && node.driver_internal_info.to_map().contains_key(NEXT_IMAGE)
+}
+
 /// Returns the allocations whose machines a deployment takes: those that the selector names, and
 /// those whose system it `overwrites`, because they outlast its undeployment.
 #[must_use]
@@ -47,11 +56,7 @@ pub fn allocations(
     let reinstalls = overwrites && state.has(Feature::KeptAllocations);
     let taken = |node: &Arc<NodeRecord>| {
         let allocation = node.allocation_uuid?;
-        // A reinstallation can have been interrupted after its undeployment.
-        let claim = state.objects().get(Kind::Allocation, allocation);
-        let was_used =
-            claim.is_some_and(|claim| node.provision_updated_at > Some(claim.created_at));
-        let is_reinstalled = reinstalls && (has_system(node) || was_used);
+        let is_reinstalled = reinstalls && (has_system(node) || is_between_images(state, node));
         (is_reinstalled || selector_names(select, node)).then_some(allocation)
     };
     nodes.iter().filter_map(taken).collect()

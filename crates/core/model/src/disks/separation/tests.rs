@@ -109,6 +109,18 @@ fn a_live_instance_is_refused_beside_another_holders_data() {
 }
 
 #[test]
+fn an_instance_that_moves_takes_the_earlier_data_of_its_holder_along() {
+    for (first, is_in_the_way) in [("", false), ("green", true)] {
+        let mut node = released(first);
+        lend(&mut node, "");
+        enter(&mut node, &[Available, Deploying, Active]);
+        lend(&mut node, "red");
+        let foreign = Redeployment.foreign_data(&node, Separation::On);
+        assert_eq!(foreign.is_some(), is_in_the_way, "{first}");
+    }
+}
+
+#[test]
 fn only_a_running_instance_takes_its_data_to_another_project() {
     let is_allowed = |node: &NodeRecord| Provided::default().check_holder(node, true).is_ok();
     let mut node = active("red");

@@ -95,6 +95,7 @@ impl Checked {
         wanted.awaited = awaited.clone().map(|node| node.id).collect();
         let mut nodes = Vec::from_iter(awaited.chain(&plan.nodes).cloned());
         if nodes.is_empty() && !plan.left_out.is_empty() {
+            super::earlier_run::check_finished(&plan.left_out)?;
             return Ok(None);
         } else if !wanted.overwrite {
             nodes.sort_by_cached_key(|node| !kind.is_in_progress(node));

@@ -5,13 +5,13 @@ use crate::admin::Admin;
 use crate::admin::error::AdminError;
 use crate::admin::select::{FieldReader, Matcher};
 use crate::http::identity::Identity;
-use baton_model::node::provision::ProvisionState::{Active, Deploying, WaitCallBack};
+use baton_model::node::provision::ProvisionState::{Active, DeployFailed, Deploying, WaitCallBack};
 use baton_model::node::record::NodeRecord;
 use baton_model::state::ClusterState;
 use std::sync::Arc;
 
 /// Returns the nodes that a selector leaves out, but would match without `image!=`, sorted by name.
-/// A node that is being deployed counts as `active`, which it is about to be.
+/// A node whose deployment runs or has failed counts as `active`, which it was meant to be.
 pub(super) fn left_out(
     admin: &Admin,
     caller: &Identity,
@@ -33,11 +33,26 @@ pub(super) fn left_out(
         wider.matches(state, &active, now)
     };
     let is_left_out = |node: &&Arc<NodeRecord>| {
-        let is_deploying = matches!(node.provision_state, Deploying | WaitCallBack);
-        (wider.matches(state, node, now) || is_deploying && matches_as_active(node))
+        let is_unfinished = matches!(
+            node.provision_state,
+            Deploying | WaitCallBack | DeployFailed
+        );
+        (wider.matches(state, node, now) || is_unfinished && matches_as_active(node))
             && !whole.matches(state, node, now)
     };
     let mut nodes = Vec::from_iter(state.nodes().filter(is_left_out).cloned());
     nodes.sort_by_cached_key(|node| node.label());
     Ok(nodes)
+}
+
+/// Checks that the job is done, if a deployment has no machine left.
+pub(super) fn check_finished(left_out: &[Arc<NodeRecord>]) -> Result<(), AdminError> {
+    let has_failed =
+        |node: &&Arc<NodeRecord>| node.provision_state == DeployFailed && !node.maintenance;
+    left_out.iter().find(has_failed).map_or(Ok(()), |node| {
+        Err(AdminError::conflict(format!(
+            "The deployment of {} has failed, and the selector leaves it out. Select `state=active,deploy-failed`, or set maintenance on it.",
+            node.label()
+        )))
+    })
 }

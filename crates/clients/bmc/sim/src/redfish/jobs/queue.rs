@@ -40,6 +40,11 @@ pub(crate) struct Jobs {
 }
 
 impl Jobs {
+    /// Returns the WWN of the oldest RAID volume.
+    pub(crate) fn first_volume_wwn(&self, core: &Core) -> Option<String> {
+        self.raid.first_wwn(core)
+    }
+
     /// Advances the jobs to `now`. Returns whether the BMC has restarted meanwhile.
     pub(crate) fn settle(&mut self, core: &mut Core, now: Mono) -> bool {
         let journal = core.machine.journal(now);

@@ -53,6 +53,7 @@ impl Step for ConfigureRaid {
                 let mut changes = vec![run.power_change(PowerState::On)];
                 changes.extend(volumes::record(node, found, None));
                 run.progress.volumes = volumes::paths(found);
+                changes.extend(skipped::warning(node, found));
                 let usable = skipped::without_skipped(node, found);
                 let jobs =
                     layout::parse_args(node, &run.step).and_then(|layout| layout.jobs(&usable));

@@ -282,5 +282,7 @@ fn only_a_volume_that_matches_no_entry_of_skip_block_devices_is_deleted() {
         let usable = super::super::skipped::without_skipped(&node, std::slice::from_ref(&found));
         let jobs = short(parse_args(&node, step).and_then(|layout| layout.jobs(&usable)));
         assert_eq!(jobs.split(" RAID level").next(), Some(expected), "{entry}");
+        let warning = super::super::skipped::warning(&node, std::slice::from_ref(&found));
+        assert_eq!(warning.is_none(), expected.contains("-/c0/v0"), "{entry}");
     }
 }
