@@ -13,6 +13,11 @@ fn calls(line: &str) -> Vec<Vec<String>> {
     let ends_call = |word: &String| {
         word.starts_with(['|', '&', ';', '>']) || ["<", "2>"].contains(&word.as_str())
     };
+    // A variable of the shell gets a value that is valid as a name and as a number.
+    let words = Vec::from_iter(words.into_iter().map(|word| match word.strip_prefix('$') {
+        Some(name) if name.starts_with(char::is_uppercase) => "1".to_owned(),
+        _ => word,
+    }));
     let is_prefix = |word: &&String| {
         ["$", "sudo"].contains(&word.as_str()) || word.contains('=') && !word.starts_with('-')
     };

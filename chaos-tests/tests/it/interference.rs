@@ -51,7 +51,7 @@ table! {
     off             "power"       Off            "done/done  done/done  done/skip   done/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
     reboot          "power"       Reboot         "done/done  skip/skip  done*/skip  skip/skip   done/skip   done*/skip  skip/done*   (done)/(skip)  (done)/(skip)"
     soft_off        "power"       SoftOff        "done/done  late/done  done/skip   done/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
-    soft_reboot     "power"       SoftReboot     "done/done  skip/skip  done/skip   skip/skip   done/skip   gone/skip   skip/done*   (done)/(skip)  (done)/(skip)"
+    soft_reboot     "power"       SoftReboot     "done/done  skip/skip  done*/skip  skip/skip   done/skip   done*/skip  skip/done*   (done)/(skip)  (done)/(skip)"
     emergency       "emergency"   Emergency      "done/done  done/done  done/done   done/done   done/done   gone/gone   late/late    (done)/(done)  (done)/(done)"
     fence           "fence"       Fence          "done/done  done/done  done/done   done/done   done/done   gone/gone   late/late    (done)/(done)  (done)/(done)"
     lockout         "fence"       Lockout        "done/done  done/done  done/done   done/done   done/done   gone/gone   late/late    (done)/(done)  (done)/(done)"

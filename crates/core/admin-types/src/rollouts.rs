@@ -118,7 +118,7 @@ pub struct RolloutDetail {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stages: Vec<crate::StageTime>,
     /// For an erasure without a machine in progress: the records of the machines that have had no
-    /// instance since, for up to 10,000 disks.
+    /// instance since. They list up to 10,000 disks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub erasures: Vec<crate::Erasure>,
 }

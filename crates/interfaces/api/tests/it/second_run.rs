@@ -182,8 +182,14 @@ async fn a_baseline_fails_for_a_machine_whose_service_has_failed() {
 #[tokio::test(start_paused = true)]
 async fn a_detached_erasure_goes_on_without_its_client() {
     let world = World::new();
-    world.node_after("a", &["manage", "adopt"]).await;
-    world.node_after("b", &["manage", "provide"]).await;
+    for (name, verb) in [("a", Verb::Adopt), ("b", Verb::Provide)] {
+        let node = world.node_after(name, &["manage"]).await;
+        let direct = json!([{"op": "add", "path": "/deploy_interface", "value": "direct"}]);
+        let path = format!("/v1/nodes/{name}");
+        world.patch(&path, direct).await.expect(200);
+        let steps = [verb, Verb::Done].map(|verb| NodeChange::Provision { verb, target: None });
+        world.cluster.act(node, steps.into());
+    }
     verbs(&world);
     let body = json!({"select": "a b", "detach": true, "at_once": 1});
     assert_eq!(post(&world, "release", None, body.clone()).await.0, 400);
@@ -191,10 +197,11 @@ async fn a_detached_erasure_goes_on_without_its_client() {
     assert!(line.contains(r#""rollout":1"#), "{line}");
     assert_eq!(verbs(&world), []);
 
-    assert_eq!(drive(&world).await["erases"], true);
+    let rollout = drive(&world).await;
+    assert_eq!(rollout["erases"], true);
     let erasures = verbs(&world)
         .into_iter()
         .filter(|verb| *verb == Verb::Clean);
-    assert_eq!(erasures.count(), 2);
+    assert_eq!(erasures.count(), 2, "{rollout}");
     assert_eq!(names(&world, "state=active").await, "");
 }
