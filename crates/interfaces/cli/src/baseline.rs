@@ -9,6 +9,7 @@ use super::power::{pace_of, question_of};
 use super::status::{cells, columns, display_text};
 use super::{AdminClient, ClientError, parse, render};
 use crate::args::selector;
+use crate::screen::Scope;
 use baton_admin_types as wire;
 use baton_admin_types::Impact;
 use futures_util::{StreamExt as _, stream};
@@ -384,8 +385,8 @@ impl AdminClient {
         let preview = preview_of(&nodes);
         let question = pace_of(&preview, args.at_once, args.failures)
             + &question_of(&format!("run {runbook} and restart"), &preview);
-        if !args.yes && !self.confirm(&question) {
-            return Err(ClientError::new("nothing was changed"));
+        if !args.yes {
+            self.confirm(&question, Scope::Named)?;
         }
         let nodes = nodes.into_iter().map(|node| {
             let seen = wire::ConfirmedNode {

@@ -9,6 +9,7 @@ use super::args::{AdminArgs, FormatArgs, ReportArgs};
 use super::status::{cells, columns, display_text};
 use super::{AdminClient, ClientError};
 use crate::args::selector;
+use crate::screen::Scope;
 use baton_admin_types as wire;
 use baton_admin_types::Impact;
 use baton_model::node::held::HoldReason;
@@ -146,7 +147,7 @@ impl AdminClient {
             let count = response.names.len();
             let question = format!("{}: {count} machines?", decision.question);
             let digest = match count > 1 && !args.yes {
-                true => self.confirm_preview(&question, response.digest)?,
+                true => self.confirm(&question, Scope::Preview(response.digest))?,
                 false => None,
             };
             response = self.call(&path, &body(false, digest)).await?;

@@ -5,6 +5,7 @@ use super::args::Output;
 use super::screen::{ask_hidden, password_in};
 use super::status::{cells, columns, display_text};
 use super::{AdminClient, ClientError};
+use crate::screen::Scope;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use baton_admin_types as wire;
@@ -93,7 +94,7 @@ impl EnrollArgs {
                     "nothing was changed: without a terminal, the certificates above need --yes, or --trust SHA256 for each",
                 ));
             }
-            return Ok(operator.confirm("").then_some(trusted));
+            return Ok(operator.confirm("", Scope::Named).ok().map(|_| trusted));
         }
         let count = changing.len();
         let question = match new.len() {
@@ -101,7 +102,8 @@ impl EnrollArgs {
             new => format!("Trust {new} certificates and enroll {count} machines?"),
         };
         trusted.append(&mut new);
-        Ok((self.yes || operator.ask(&question) == Some(true)).then_some(trusted))
+        let is_confirmed = self.yes || matches!(operator.ask(&question, Scope::Named), Some(Ok(_)));
+        Ok(is_confirmed.then_some(trusted))
     }
 }
 

@@ -9,6 +9,7 @@ use super::render;
 use super::screen::{ask_hidden, password_in};
 use super::status::display_text;
 use crate::args::selector;
+use crate::screen::Scope;
 use baton_admin_types as wire;
 use baton_admin_types::Impact;
 use baton_model::node::protection::ProtectionKind;
@@ -381,20 +382,15 @@ impl Selection {
             let shown = format!("{shown}\n{}", refusals(&preview));
             let stops_systems = matches!(action, "release" | "erase" | "rescue");
             let pace = stops_systems.then(|| pace_of(&preview, self.at_once, self.failures));
-            match operator.ask(&format!(
+            let question = format!(
                 "{}\n{}{}",
                 shown.trim_end(),
                 pace.unwrap_or_default(),
                 question_of(what, &preview)
-            )) {
-                Some(true) => body.digest = Some(preview.digest),
-                Some(false) => return Err(ClientError::new("nothing was changed")),
-                None => {
-                    return Err(ClientError::new(
-                        "nothing was changed: without a terminal, this needs --yes",
-                    ));
-                }
-            }
+            );
+            let consent = operator.ask(&question, Scope::Preview(Some(preview.digest)));
+            let needs_yes = "nothing was changed: without a terminal, this needs --yes";
+            body.digest = consent.unwrap_or_else(|| Err(ClientError::new(needs_yes)))?;
         }
         (body.at_once, body.failures) = (self.at_once, self.failures);
         operator

@@ -6,6 +6,7 @@ use super::args::{AdminArgs, FormatArgs, Output, names};
 use super::status::{cells, display_text};
 use super::{AdminClient, ClientError, enroll};
 use crate::args::selector;
+use crate::screen::Scope;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use baton_admin_types as wire;
@@ -221,13 +222,14 @@ fn print_rejected(preview: &wire::PasswordPreview, print: &dyn Fn(&str)) {
     }
 }
 
-/// Asks for confirmation of a rotation of more than one machine.
+/// Asks for confirmation of a rotation of more than one machine, and returns the digest for the
+/// request.
 fn review(
     operator: &AdminClient,
     preview: &wire::PasswordPreview,
     yes: bool,
     print: &dyn Fn(&str),
-) -> Result<(), ClientError> {
+) -> Result<Option<String>, ClientError> {
     let accounts = &preview.accounts;
     let machines: usize = accounts.iter().map(|one| one.nodes.len()).sum();
     let left = match preview.rejected.len() {
@@ -239,10 +241,12 @@ fn review(
     let question = format!("new passwords: {machines} machines, {count} BMC accounts{left}?");
     if machines == 0 {
         print_rejected(preview, print);
-    } else if machines == 1 || yes || operator.confirm(&question) {
-        return Ok(());
+        Err(ClientError::new("nothing was changed"))
+    } else if machines == 1 || yes {
+        Ok(None)
+    } else {
+        operator.confirm(&question, Scope::Preview(preview.digest.clone()))
     }
-    Err(ClientError::new("nothing was changed"))
 }
 
 impl PasswordCommand {
@@ -309,8 +313,7 @@ impl PasswordCommand {
         else {
             return operator.run_bulk(PATH, &body, out).await;
         };
-        review(&operator, &preview, yes, print)?;
-        body.digest.clone_from(&preview.digest);
+        body.digest = review(&operator, &preview, yes, print)?;
         let Some(path) = save else {
             return operator.run_bulk(PATH, &body, out).await;
         };

@@ -10,6 +10,7 @@ use super::batch::{Outcome, end_dry_run, refusals};
 use super::status::display_text;
 use super::{AdminClient, ClientError};
 use crate::args::selector;
+use crate::screen::Scope;
 use baton_admin_types as wire;
 use baton_admin_types::Impact;
 use baton_model::node::power::PowerRequest;
@@ -129,8 +130,7 @@ impl PowerArgs {
         Ok(())
     }
 
-    /// Asks for confirmation of more than one machine, and returns the digest for the request. An
-    /// emergency stop takes all machines that match when it arrives.
+    /// Asks for confirmation of more than one machine, and returns the digest for the request.
     fn confirm(
         &self,
         operator: &AdminClient,
@@ -144,8 +144,11 @@ impl PowerArgs {
         let is_paced = !self.emergency && self.action != PowerAction::On;
         let pace = is_paced.then(|| pace_of(preview, self.at_once, self.failures));
         let question = pace.unwrap_or_default() + &question_of(&what, preview);
-        let digest = (!self.emergency).then(|| preview.digest.clone());
-        operator.confirm_preview(&question, digest)
+        let scope = match self.emergency {
+            true => Scope::Emergency,
+            false => Scope::Preview(Some(preview.digest.clone())),
+        };
+        operator.confirm(&question, scope)
     }
 }
 

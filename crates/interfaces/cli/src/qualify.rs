@@ -3,6 +3,7 @@
 use super::args::{Output, names};
 use super::doctor::Recording;
 use super::{AdminClient, ClientError, parse};
+use crate::screen::Scope;
 use baton_admin_types as wire;
 use baton_model::causes::with_causes;
 use baton_model::duration::counted_in;
@@ -49,9 +50,8 @@ impl QualifyArgs {
             "boot" => format!("switches {name} off and on several times"),
             _ => format!("switches {name} off and on, and ERASES ITS DISKS"),
         };
-        match operator.ask(&format!("This {effect}. Continue?")) {
-            Some(true) => Ok(()),
-            Some(false) => Err(ClientError::new("nothing was changed")),
+        match operator.ask(&format!("This {effect}. Continue?"), Scope::Named) {
+            Some(consent) => consent.map(drop),
             None => Err(ClientError::new(format!(
                 "this {effect}; without a terminal, it needs --yes"
             ))),

@@ -57,40 +57,48 @@ pub(super) fn ask(question: &str) -> Option<bool> {
     Some(is_read && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
 }
 
+/// What a question is about. Each question has one, so that its request changes nothing else.
+pub(super) enum Scope {
+    /// The machines of the preview with this digest, which the request must have.
+    Preview(Option<String>),
+    /// The request names each machine, or other thing, that the question has shown.
+    Named,
+    /// An emergency stop takes all machines that match when it arrives.
+    Emergency,
+}
+
+/// The digest for the request, or the user's refusal.
+type Consent = Result<Option<String>, ClientError>;
+
+const UNCHANGED: &str = "nothing was changed";
+
 impl AdminClient {
     /// Like [`ask`], and names the site. A site whose name is not known has its URL.
-    pub(super) fn ask(&self, question: &str) -> Option<bool> {
+    pub(super) fn ask(&self, question: &str, scope: Scope) -> Option<Consent> {
         let site = self
             .client
             .site
             .get()
             .map_or(self.client.base(), |site| site);
         let (before, last) = question.split_at(question.rfind('\n').map_or(0, |at| at + 1));
-        ask(&format!("{before}[site {site}] {last}"))
-    }
-
-    /// Like [`Self::ask`], for the commands that scripts may run without `--yes`.
-    pub(super) fn confirm(&self, question: &str) -> bool {
-        self.ask(question).unwrap_or_else(|| {
-            output::warn(match self.requires_yes {
-                true => "without a terminal, `[admin] require_yes` demands --yes",
-                false => "there is no terminal, so baton does not ask; --yes avoids this warning",
-            });
-            !self.requires_yes
+        let is_confirmed = ask(&format!("{before}[site {site}] {last}"))?;
+        Some(match scope {
+            _ if !is_confirmed => Err(ClientError::new(UNCHANGED)),
+            Scope::Preview(digest) => Ok(digest),
+            Scope::Named | Scope::Emergency => Ok(None),
         })
     }
 
-    /// Like [`Self::confirm`], for the machines of a preview with this `digest`. Returns the digest
-    /// for the request, which binds it to what a person has confirmed.
-    pub(super) fn confirm_preview(
-        &self,
-        question: &str,
-        digest: Option<String>,
-    ) -> Result<Option<String>, ClientError> {
-        match self.confirm(question) {
-            true => Ok(digest.filter(|_| io::stdin().is_terminal())),
-            false => Err(ClientError::new("nothing was changed")),
-        }
+    /// Like [`Self::ask`], for the commands that scripts may run without `--yes`.
+    pub(super) fn confirm(&self, question: &str, scope: Scope) -> Consent {
+        self.ask(question, scope).unwrap_or_else(|| {
+            if self.requires_yes {
+                output::warn("without a terminal, `[admin] require_yes` demands --yes");
+                return Err(ClientError::new(UNCHANGED));
+            }
+            output::warn("there is no terminal, so baton does not ask; --yes avoids this warning");
+            Ok(None)
+        })
     }
 }
 

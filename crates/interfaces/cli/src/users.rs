@@ -3,6 +3,7 @@
 use super::args::ReportArgs;
 use super::status::{cells, columns};
 use super::{ClientError, parse};
+use crate::screen::Scope;
 use baton_admin_types::{self as wire, Role};
 use clap::Subcommand;
 use hyper::Method;
@@ -104,7 +105,8 @@ impl UserCommand {
                 if !yes {
                     // The response names the site.
                     operator.get(USERS).await?;
-                    if operator.ask(&format!("Revoke the token of {name}?")) != Some(true) {
+                    let question = format!("Revoke the token of {name}?");
+                    if !matches!(operator.ask(&question, Scope::Named), Some(Ok(_))) {
                         return Err(ClientError::new(
                             "nothing was changed; confirm, or give --yes",
                         ));

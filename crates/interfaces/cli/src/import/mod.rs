@@ -23,6 +23,7 @@ pub(crate) use reader::{IronicNode, IronicReader};
 
 use super::{AdminClient, ClientError, list, parse};
 use crate::args::Output;
+use crate::screen::Scope;
 use baton_admin_types::{ImportCandidate, ImportSelectRequest, ImportSelection};
 use baton_config::VerifyCa;
 use baton_model::hardware::Provided;
@@ -270,11 +271,10 @@ impl Move<'_> {
                 nodes.len(),
                 Vec::from_iter(BTreeSet::from_iter(names)).join(", ")
             );
-            match self.baton.ask(&question) {
-                Some(true) => {}
-                Some(false) => return Err(ClientError::new("nothing was changed")),
-                None => return Ok(BTreeSet::new()),
-            }
+            let Some(consent) = self.baton.ask(&question, Scope::Named) else {
+                return Ok(BTreeSet::new());
+            };
+            consent?;
         }
         Ok(changing.iter().map(|node| text(node, "uuid")).collect())
     }
