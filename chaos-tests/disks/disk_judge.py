@@ -39,6 +39,7 @@ class Work:
     records: list[Any] = field(default_factory=list)
     node: Any = None
     cut_power: bool = False
+    began_to_write: bool = False
 
 
 def labels(items: Any) -> str:
@@ -281,11 +282,16 @@ class Judge:
         # Without a cleaning, `--raid` keeps a root mirror that exists, and so touches no other array.
         says_more = work.creates_raid and "--raid destroys" in work.preview and self.mirror not in self.arrays_before
         serial = re.search(r"that of the system: .*, serial (\w+)", work.preview)
+        is_retry = "a retry" in work.preview
         claims = {
             "nothing is erased": not lost,
             "the other disks keep their data": not others or bool(work.error) or says_more,
             "that of the system": not (serial and isinstance(written, Disk) and self.recorded(work))
             or any(disk.serial == serial[1] for disk in target if serial),
+            "disks are overwritten": bool(work.error)
+            or is_retry
+            or work.is_waived
+            or not {disk for disk in self.left() if not disk.arrays()} - self.kept(),
             "are removed": bool(work.error)
             or all(volume.disks() & self.spared() for data, volume in self.before.items() if data not in lost),
         }

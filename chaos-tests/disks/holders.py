@@ -62,6 +62,9 @@ class Holders:
             self.instance = None
         for data in self.storage.contents().keys() - self.judge.before.keys():
             self.write(data)
+        # Nobody outside the machine can tell how much a failed step has written.
+        if work.began_to_write:
+            self.users.add(self.present)
         if work.error:
             return
         if work.writes_image:

@@ -443,12 +443,14 @@ class Life:
         self.tally[f"request: {title}"] += 1
         # The names of the disks must not depend on how often earlier work has booted.
         self.server.rng, cuts = random.Random(self.rng.random()), self.server.power_cuts
+        writes = self.server.writes
         self.judge.begin()
         self.holders.begin(work)
         if work.releases or work.erases:
             self.holders.of_nova = None
         work.error = await request
         work.node, work.cut_power = self.node.record, self.server.can_shut_down and self.server.power_cuts > cuts
+        work.began_to_write = self.server.writes > writes
         self.has_failed, self.was_erasure = bool(work.error), work.erases
         if work.preview:
             self.detail(f"the preview was: {work.preview}")

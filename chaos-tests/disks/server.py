@@ -40,8 +40,8 @@ class Server:
         }
         self.rng = random.Random(0)
         self.can_shut_down, self.summarizes, self.is_on, self.runs_system = True, False, False, False
-        # How often a running system has lost its power, and how many steps have run and images were written.
-        self.power_cuts = self.steps = self.images = 0
+        # How often a running system has lost its power, and how many steps have run, and images were begun and written.
+        self.power_cuts = self.steps = self.writes = self.images = 0
         # Runs once, before the next agent calls.
         self.before_agent: Callable[[], Awaitable[Any]] | None = None
         self.agent: asyncio.Task[None] | None = None
@@ -209,6 +209,7 @@ class Server:
         self.note(f"step {step['step']}" + "".join(f" {key}={value}" for key, value in given.items() if value))
         if step["step"] != "write_image":
             return ramdisk.run_step(step)
+        self.writes += 1
         device = ramdisk.write_image(f"system{self.images + 1}", await self.look_up())
         self.images += 1
         self.note(f"the image goes to {self.storage.devices()[device].label}")

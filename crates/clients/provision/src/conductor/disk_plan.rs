@@ -41,8 +41,8 @@ fn add_plan(document: &mut NodeDocument, plan: DiskPlan<'_>) {
 }
 
 impl Inner {
-    /// Returns the remote disks of an agent's `inventory`, and which of them are kept; `None` if it
-    /// has no list of disks, or the cluster cannot store them yet.
+    /// Returns the remote disks of an agent's `inventory`, and which of them are kept; `None` if
+    /// the stored ones count, or the cluster cannot store them yet.
     pub(super) async fn remote_disks(
         &self,
         node: &NodeRecord,
@@ -52,15 +52,12 @@ impl Inner {
             return None;
         }
         let inventory = Value::Object(inventory.to_map());
-        if RemoteDisks::of(node, &inventory).is_empty() {
-            return inventory["disks"].is_array().then(Box::default);
+        if inventory["disks"].is_array() && RemoteDisks::of(node, &inventory).is_empty() {
+            return Some(Box::default());
         }
         let (node, state) = (node.clone(), self.records.state.copy());
-        let decide = move || {
-            let found = RemoteDisks::of(&node, &inventory).compare_with_records(&state);
-            Ok(found.compare_with_inspections(&state).decide())
-        };
-        INSPECTIONS.run(decide).await.ok()
+        let decide = move || Ok(RemoteDisks::of_boot(&state, &node, inventory));
+        INSPECTIONS.run(decide).await.ok()?
     }
 
     /// Returns the inventory of this boot. Reading one takes seconds, so the agent's last one

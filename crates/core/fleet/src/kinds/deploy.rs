@@ -559,9 +559,12 @@ pub(crate) fn effect(
         |_| "; but --raid destroys the data of the disks that it uses, and of any software RAID",
     );
     let effect = Effect::of_deployment(node, provided);
+    let retry = (node.provision_state == State::DeployFailed && !has_failed_reinstallation(node))
+        .then_some("; but a retry with the same image and keys runs no cleaning");
     format!(
-        "{allocation}{}{effect}{}",
+        "{allocation}{}{effect}{}{}",
         condition.unwrap_or_default(),
+        retry.unwrap_or_default(),
         raid.unwrap_or_default()
     )
 }

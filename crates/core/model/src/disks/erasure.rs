@@ -158,7 +158,7 @@ impl AgentErasure {
         disks.find(|disk| !handled.contains(&disk.name))
     }
 
-    /// Returns the local disks that have kept their data, apart from the skipped ones.
+    /// Returns the disks that have kept their data, apart from the skipped ones.
     fn unerased(&self, node: &NodeRecord, missed: Option<&Missing>) -> Vec<(Disk, Unerased)> {
         let (inventory, hints) = (Value::Object(self.inventory.to_map()), skip_hints(node));
         let mut erased = counted(node, &inventory).into_vec();
@@ -181,7 +181,11 @@ impl AgentErasure {
             () => is_beside_array(entry).then_some(Unerased::BesideArray),
         };
         let present = own(&inventory).filter_map(|entry| Some((Disk::of(entry), cause(entry)?)));
-        absent.chain(present).take(DISKS_MAX).collect()
+        let shared = node.kept_disks().map(|one| one.disk.with_wwn());
+        let shared = shared.filter(|disk| !is_array(&disk.name));
+        let all = absent.chain(present);
+        let all = all.chain(shared.map(|disk| (disk, Unerased::Shared)));
+        all.take(DISKS_MAX).collect()
     }
 
     /// Returns the disks that the next erasure has to find, unless those are fewer than before.

@@ -120,7 +120,8 @@ impl Holders {
         }
         let (lost, new) = (difference(&lost, &noted), difference(&new, &noted));
         let mut replacements = 0..new.len().saturating_sub(lost.len());
-        let is_gone = |one: &UnerasedDisk| one.disk.count_in(now) == 0;
+        let is_gone =
+            |one: &UnerasedDisk| one.cause != Unerased::Shared && one.disk.count_in(now) == 0;
         self.unerased
             .retain(|one| !is_gone(one) || replacements.next().is_none());
     }
@@ -132,12 +133,13 @@ impl Holders {
                 .disk
                 .count_in(erasure.disks.iter().map(|(disk, _)| disk));
             let is_left = |(disk, cause): &_| one.disk.is_same(disk) && one.cause == *cause;
-            let alike = if let Unerased::Missing(alike) = one.cause {
-                alike
-            } else {
-                0
+            let is_absent = match one.cause {
+                Unerased::Missing(alike) => found <= alike,
+                Unerased::ReadOnly | Unerased::BesideArray => found == 0,
+                // A remote disk that the machine no longer sees is out of the next holder's reach.
+                Unerased::Shared => false,
             };
-            found <= alike || erasure.unerased.iter().any(is_left)
+            is_absent || erasure.unerased.iter().any(is_left)
         });
         for (disk, cause) in &erasure.unerased {
             self.leave_data(disk.clone(), *cause);

@@ -171,7 +171,11 @@ impl fmt::Display for Holder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Operator => f.write_str("the operator"),
-            Self::Project { name, .. } => write!(f, "project {}", one_line(name, TEXT_CHARS_MAX)),
+            Self::Project { name, assigned } => {
+                write!(f, "project {}", one_line(name, TEXT_CHARS_MAX))?;
+                let assigned = assigned.as_ref().map(|one| one_line(one, TEXT_CHARS_MAX));
+                assigned.map_or(Ok(()), |other| write!(f, " (on a node of {other})"))
+            }
         }
     }
 }
@@ -223,6 +227,8 @@ pub enum Unerased {
     ReadOnly,
     /// It has room for data beside a member of an array that stays.
     BesideArray,
+    /// It is a remote disk that another machine may use.
+    Shared,
 }
 
 /// Whether a machine has run an instance. Stored in the log: append variants only.
@@ -278,6 +284,16 @@ pub struct SystemDisk {
     /// For a software RAID, the WWN or else the serial number of each of its disks.
     #[serde(with = "crate::level::Since::<9>")]
     pub members: Box<[Box<str>]>,
+}
+
+impl SystemDisk {
+    /// Returns the disk as [`Disk::of`] reads it.
+    pub(super) fn with_wwn(&self) -> Disk {
+        Disk {
+            wwn: self.wwn.clone(),
+            ..self.disk.clone()
+        }
+    }
 }
 
 /// What happens to a disk. Stored in the log: append variants only.
@@ -387,6 +403,7 @@ impl fmt::Display for ErasureRecord {
                 Unerased::Missing(_) => "is missing",
                 Unerased::ReadOnly => "is read-only",
                 Unerased::BesideArray => "has other space beside a software RAID that stays",
+                Unerased::Shared => "another machine may use",
             };
             write!(f, " Not erased: {disk}, which {cause}.")?;
         }

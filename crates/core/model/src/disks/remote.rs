@@ -9,6 +9,7 @@ use super::software_raid::{is_software, volumes};
 use crate::hardware::root_device::choice::{Hints, matches, names_one_disk};
 use crate::level::Feature;
 use crate::machine::DISK_BYTES_MIN;
+use crate::nic::stored_inventory;
 use crate::node::record::NodeRecord;
 use crate::object::Kind;
 use crate::state::ClusterState;
@@ -62,6 +63,25 @@ impl<'a> RemoteDisks<'a> {
             inventory,
             disks: disks.collect(),
         }
+    }
+
+    /// Returns the remote disks of a boot, and which of them are kept. If the agent has listed no
+    /// disks, those of an earlier boot count (`None`), and else those of the last inspection. This
+    /// reads the disk.
+    #[must_use]
+    pub fn of_boot(
+        state: &ClusterState,
+        node: &NodeRecord,
+        mut inventory: Value,
+    ) -> Option<Box<[RemoteDisk]>> {
+        if !inventory["disks"].is_array() {
+            let is_first_boot = node.remote_disks().is_empty();
+            inventory = is_first_boot
+                .then(|| stored_inventory(state, node.id))?
+                .ok()?;
+        }
+        let found = RemoteDisks::of(node, &inventory).compare_with_records(state);
+        Some(found.compare_with_inspections(state).decide())
     }
 
     /// Whether the machine has none.

@@ -5,6 +5,7 @@ use super::holder::uses_disks;
 use super::lsblk::BlockDevice;
 use super::node::{is_skipped, skip_hints};
 use super::record::{Disk, Holder, Unerased, UnerasedDisk};
+use super::remote::is_kept;
 use super::steps::{CleaningSteps, Separation};
 use crate::hardware::{DeployInterface, Provided};
 use crate::node::protection::ProtectionKind;
@@ -70,6 +71,11 @@ impl Occasion {
             Unerased::Missing(alike) => count(&one.disk) > alike,
             Unerased::ReadOnly => count(&one.disk) > 0,
             Unerased::BesideArray => false,
+            Unerased::Shared => disks(inventory).any(|entry| {
+                Disk::of(entry).is_same(&one.disk)
+                    && !is_kept(node, entry)
+                    && is_skipped(&hints, entry) == Some(false)
+            }),
         };
         let returned = node.holders().unerased.iter().filter(has_returned);
         returned

@@ -51,12 +51,14 @@ pub(super) fn array_hints(node: &NodeRecord, inventory: &Value) -> Vec<Hints> {
     Vec::from_iter(names.map(|name| Hints::from_iter([("name".to_owned(), name.into())])))
 }
 
-/// Whether one hint fits a controller's volume; `None` if the BMC does not show that.
-fn fits(volume: &Volume, key: &str, hint: &Value) -> Option<bool> {
+/// Whether one hint fits a controller's volume, which an agent may have shown as the disk `known`;
+/// `None` if neither that agent nor the BMC shows that.
+fn fits(volume: &Volume, known: Option<&Disk>, key: &str, hint: &Value) -> Option<bool> {
     let with = |value: Value| {
         let hints = Hints::from_iter([(key.to_owned(), hint.clone())]);
         matches(&json!({key: value}), &hints)
     };
+    let non_empty = |text: &str| (!text.is_empty()).then(|| text.into());
     match key {
         "wwn" | "wwn_with_extension" => with(format!("0x{}", volume.wwn.as_ref()?).into()),
         // A BMC can round the size, so it only rules a volume out.
@@ -65,6 +67,8 @@ fn fits(volume: &Volume, key: &str, hint: &Value) -> Option<bool> {
             let mut sizes = [gib, gib + 1].into_iter();
             (sizes.all(|gib| with((gib << 30).into()) == Some(false))).then_some(false)
         }
+        "serial" => known.and_then(|disk| with(non_empty(&disk.serial)?)),
+        "model" => known.and_then(|disk| with(non_empty(&disk.model)?)),
         "volume_name" => Some(*hint == *volume.name),
         _ => None,
     }
@@ -75,8 +79,16 @@ impl NodeRecord {
     /// of the volume to tell.
     #[must_use]
     pub fn skips_volume(&self, volume: &Volume) -> Option<bool> {
+        let known = volume.wwn.as_ref().and_then(|wwn| {
+            let wwn = format!("0x{wwn}");
+            let mut known = self.known_disks().iter();
+            known.find(|disk| disk.wwn.eq_ignore_ascii_case(&wwn))
+        });
         let names = |hints: &Hints| {
-            let all = Vec::from_iter(hints.iter().map(|(key, hint)| fits(volume, key, hint)));
+            let all = hints
+                .iter()
+                .map(|(key, hint)| fits(volume, known, key, hint));
+            let all = Vec::from_iter(all);
             match all.contains(&Some(false)) {
                 true => Some(false),
                 false => (!all.contains(&None)).then_some(true),
@@ -90,6 +102,25 @@ impl NodeRecord {
 mod tests {
     use super::*;
     use crate::json::Json;
+
+    #[test]
+    fn a_serial_number_names_a_volume_only_if_an_agent_has_not_shown_another_one() {
+        let mut node = NodeRecord {
+            properties: Json::parse(r#"{"skip_block_devices": [{"serial": "CEPH"}]}"#).unwrap(),
+            ..NodeRecord::default()
+        };
+        let disk = |wwn, serial| Disk::of(&json!({"wwn_with_extension": wwn, "serial": serial}));
+        let known = [disk("0x6a", "ROOT"), disk("0x6b", "CEPH"), disk("0x6c", "")];
+        node.edit_disks(|disks| disks.known = known.into());
+        let skips = |wwn: &str| {
+            node.skips_volume(&Volume {
+                wwn: Some(wwn.into()),
+                ..Volume::default()
+            })
+        };
+        let found = ["6A", "6B", "6C", "6D"].map(skips);
+        assert_eq!(found, [Some(false), Some(true), None, None]);
+    }
 
     #[test]
     fn only_an_array_that_fits_several_skipped_disks_is_kept() {

@@ -97,7 +97,13 @@ pub(in crate::work) fn due(
         provided.check_holder(node, may_erase)?;
     }
     let (occasion, separation) = (occasion(node, flow), provided.separation);
-    let returned = || occasion.returned_data(node, separation, &found.inventory.to_map().into());
+    let returned = || {
+        let mut node = node.clone();
+        if let Some(remote) = &found.remote_disks {
+            node.set_remote_disks(remote.clone());
+        }
+        occasion.returned_data(&node, separation, &found.inventory.to_map().into())
+    };
     let holder = occasion.foreign_data(node, separation).or_else(returned);
     let is_added = !provided.cleaning.overwrites();
     Ok(holder.filter(|_| may_erase).map(|_| Handover { is_added }))

@@ -290,6 +290,20 @@ fn an_inspection_from_before_the_upgrade_shows_a_shared_disk() {
 }
 
 #[test]
+fn without_an_inventory_the_last_inspection_shows_the_remote_disks() {
+    let mut own = node(1, &json!({}));
+    let inspection = Object {
+        body: to_json(&json!({"inventory": inventory("sda:A:9 sdb:LS:5")})).into(),
+        ..Object::new(Kind::Inventory, own.id.0, WallMs(0))
+    };
+    let state = ClusterState::restore([Stored::Object(inspection.into())]);
+    own.set_remote_disks(RemoteDisks::of_boot(&state, &own, Value::Null).unwrap());
+    let plan = DiskPlan::new(&own, Work::default(), &Value::Null, &Value::Null);
+    assert_eq!(json!(plan.skipped), json!([{"serial": "LS"}]));
+    assert_eq!(RemoteDisks::of_boot(&state, &own, Value::Null), None);
+}
+
+#[test]
 fn the_agent_skips_a_kept_disk_with_its_partitions_and_no_other() {
     let today = "sda:LS:5 sdaa:A:9";
     let node = booted(&json!({}), Instances::Former, today);

@@ -2,6 +2,7 @@
 
 use super::Occasion::{Deployment, Redeployment, Release};
 use super::*;
+use crate::disks::record::{KeepReason, RemoteDisk, SystemDisk};
 use crate::disks::{AgentErasure, ErasureRecord, Handover, add_lsblk, counted};
 use crate::ids::WallMs;
 use crate::json::Json;
@@ -240,5 +241,32 @@ fn a_disk_with_room_beside_an_array_that_stays_is_reported() {
         );
         erase(&mut node, &found);
         assert_eq!(node.holders().has_passed_disk(), is_reported);
+    }
+}
+
+#[test]
+fn a_shared_disk_keeps_its_holder_until_it_is_erased_or_unmapped() {
+    let share = |node: &mut NodeRecord, is_shared: bool| {
+        let disk = SystemDisk::of(&inventory("L")["disks"][0]);
+        let kept = is_shared.then(|| KeepReason::Shared("other".into()));
+        node.set_remote_disks([RemoteDisk { disk, kept }].into());
+    };
+    let mut node = released("red");
+    share(&mut node, true);
+    erase(&mut node, &inventory("ABL"));
+    lend(&mut node, "blue");
+    know(&mut node, "ABC");
+    assert!(node.holders().has_passed_disk());
+    let is_due = |node: &NodeRecord| {
+        let holder = Deployment.returned_data(node, Separation::On, &inventory("ABCL"));
+        holder.is_some()
+    };
+    assert!(!is_due(&node));
+    share(&mut node, false);
+    assert!(is_due(&node));
+    for today in ["ABCL", "ABC"] {
+        let mut node = node.clone();
+        erase(&mut node, &inventory(today));
+        assert!(node.holders().is_empty(), "{today}");
     }
 }
