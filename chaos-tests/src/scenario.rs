@@ -68,6 +68,14 @@ pub struct Report {
     pub excuses: Excuses,
 }
 
+impl Report {
+    /// Whether the run has violated the invariant of this name.
+    #[must_use]
+    pub fn violates(&self, invariant: &str) -> bool {
+        self.violations.iter().any(|one| one.invariant == invariant)
+    }
+}
+
 /// Runs a plan.
 #[must_use]
 pub fn run(plan: Plan) -> Report {

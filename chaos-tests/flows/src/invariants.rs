@@ -174,13 +174,7 @@ impl Checker {
             known.any(|(_, value)| value == *account.password),
             "the password is lost",
         )?;
-        let count = |event| {
-            machine
-                .journal()
-                .iter()
-                .filter(|one| one.1 == event)
-                .count()
-        };
+        let count = |event| machine.count(&event);
         ensure(count(Event::PasswordSet) <= 1, "the password was set twice")?;
         ensure(count(Event::LoginRefused) <= 2, "three logins were refused")
     }

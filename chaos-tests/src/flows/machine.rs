@@ -324,8 +324,7 @@ impl FlowMachine {
     /// networks or volumes.
     #[must_use]
     pub fn late_requests(&self) -> usize {
-        let events = self.machine.journal().iter();
-        events.filter(|(_, one)| *one == Event::LateRequest).count()
+        self.machine.count(&Event::LateRequest)
     }
 
     /// Checks that the node is in a stable state and that nothing is left behind.

@@ -6,10 +6,6 @@ use crate::world::World;
 use baton_model::command::Session;
 use baton_model::node::power::PowerState;
 
-pub(super) fn check(world: &World) -> Vec<String> {
-    unhealed(world)
-}
-
 /// Describes each problem that has not healed yet.
 #[must_use]
 pub fn unhealed(world: &World) -> Vec<String> {

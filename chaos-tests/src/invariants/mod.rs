@@ -59,7 +59,7 @@ const OF_CLUSTER: &[(&str, Check)] = &[
     ("shown_in_nova", nova::differences),
     ("drained", drained::check),
     ("fresh", fresh::check),
-    ("healed", healed::check),
+    ("healed", unhealed),
     ("flows", unsettled),
 ];
 

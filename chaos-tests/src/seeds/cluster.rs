@@ -64,11 +64,7 @@ pub(super) fn shrink(mut report: Report, deadline: Instant) -> Report {
             if subset(&mut plan).has(at) && Instant::now() < deadline {
                 subset(&mut plan).leave_out(at);
                 let smaller = scenario::run(plan);
-                if smaller
-                    .violations
-                    .iter()
-                    .any(|one| one.invariant == invariant)
-                {
+                if smaller.violates(invariant) {
                     report = smaller;
                 }
             }

@@ -4,6 +4,7 @@ use super::{ClientRequest, ClientResult};
 use crate::farm::FIRST_PASSWORD;
 use crate::plant::Plant;
 use crate::world::process::{Conductor, instance_of};
+use baton_flows::requests::power;
 use baton_model::command::{Command, EditNode, Refusal, Reply};
 use baton_model::hardware::{Enabled, Interfaces, compose};
 use baton_model::ids::{NodeId, RequestId, WallMs};
@@ -82,11 +83,7 @@ pub(super) async fn perform(
             request_work(conductor, node, number, request).await
         }
         ClientRequest::Power(request) => {
-            let request = NodeRequest::Power {
-                request,
-                timeout_s: None,
-                caller: Caller::Operator,
-            };
+            let request = power(request, Caller::Operator);
             request_work(conductor, node, number, request).await
         }
     }

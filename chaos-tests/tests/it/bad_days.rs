@@ -75,10 +75,7 @@ fn power_sync_without_its_brake_is_caught() {
         ..Plan::on(BadDay::SwitchedOff, 1)
     });
     for invariant in ["braked", "paced", "bad_day"] {
-        let is_broken = report
-            .violations
-            .iter()
-            .any(|one| one.invariant == invariant);
+        let is_broken = report.violates(invariant);
         assert!(is_broken, "{invariant}: {:?}", report.violations);
     }
 }
@@ -112,7 +109,7 @@ mod nightly {
                 plant: Plant::NoPrecondition,
                 ..Plan::with_operations(seed)
             });
-            missing.retain(|name| report.violations.iter().all(|one| one.invariant != *name));
+            missing.retain(|name| !report.violates(name));
             missing.is_empty()
         });
         assert!(are_found, "{missing:?}");

@@ -23,9 +23,7 @@ fn obeying_novas_comparison_is_caught() {
         plant: Plant::ObeyComparison,
         ..Plan::with_nova(1)
     });
-    let mut violations = report.violations.iter();
-    let is_found = violations.any(|one| one.invariant == "kept_on");
-    assert!(is_found, "{:?}", report.violations);
+    assert!(report.violates("kept_on"), "{:?}", report.violations);
 }
 
 mod nightly {

@@ -1,6 +1,7 @@
 //! Tests that the simulation detects bugs. Each `Plant` is a deliberate bug. With some seed, that
 //! bug must violate the invariant that is meant to catch it.
 
+use baton_chaos_tests::invariants::Violation;
 use baton_chaos_tests::plant::Plant;
 use baton_chaos_tests::scenario::{Plan, run};
 use baton_chaos_tests::world::nemesis::FaultMix;
@@ -9,29 +10,24 @@ use baton_chaos_tests::world::nemesis::FaultMix;
 /// would miss the bug too.
 const SEEDS_MAX: u64 = 60;
 
-fn first_catch(plan: impl Fn(u64) -> Plan, by: &[&str]) -> Option<Plan> {
-    (1..=SEEDS_MAX).map(plan).find(|plan| {
-        let report = run(*plan);
-        report
-            .violations
-            .iter()
-            .any(|violation| by.contains(&violation.invariant))
-    })
+/// Asserts that the planted bug causes such a violation with some seed, and that the same run
+/// without the bug has no violations.
+fn assert_found(plant: Plant, plan: fn(u64) -> Plan, is_catch: impl Fn(&Violation) -> bool) {
+    let violations = |seed, plant| {
+        run(Plan {
+            plant,
+            ..plan(seed)
+        })
+        .violations
+    };
+    let seed = (1..=SEEDS_MAX).find(|seed| violations(*seed, plant).iter().any(&is_catch));
+    let seed = seed.unwrap_or_else(|| panic!("no seed caught {plant}"));
+    assert_eq!(violations(seed, Plant::None), [], "seed {seed}");
 }
 
-/// Asserts that one of the invariants named in `by` catches the planted bug, and that the same run
-/// without the bug has no violations.
+/// Asserts that one of the invariants named in `by` catches the planted bug.
 fn assert_caught(plant: Plant, by: &[&str]) {
-    let plan = |seed| Plan {
-        plant,
-        ..Plan::of(seed)
-    };
-    let caught = first_catch(plan, by).unwrap_or_else(|| panic!("no seed caught {plant}"));
-    let honest = run(Plan {
-        plant: Plant::None,
-        ..caught
-    });
-    assert_eq!(honest.violations, [], "seed {}", caught.seed);
+    assert_found(plant, Plan::of, |one| by.contains(&one.invariant));
 }
 
 #[test]
@@ -64,25 +60,18 @@ fn events_that_two_send_are_caught() {
     assert_caught(Plant::TwoNotifiers, &["notified"]);
 }
 
-/// Asserts that `invariant`, an invariant of provisioning flows, catches the planted bug, and that
-/// the same run without the bug has no violations.
+/// Asserts that `invariant`, an invariant of provisioning flows, catches the planted bug.
 fn assert_caught_in_flows(plant: Plant, invariant: &str) {
     // Use many machines in a short run, because the CPU time of a run depends mostly on its length.
-    let plan = |seed, plant| Plan {
+    let plan = |seed| Plan {
         machines: 1,
         flow_machines: 24,
         faults_ms: 20_000,
-        plant,
         ..Plan::of(seed)
     };
-    let is_caught = |seed: &u64| {
-        let violations = run(plan(*seed, plant)).violations;
-        let mut violations = violations.iter();
-        violations.any(|one| one.invariant == "flows" && one.message.starts_with(invariant))
-    };
-    let seed = (1..=SEEDS_MAX).find(is_caught);
-    let seed = seed.unwrap_or_else(|| panic!("no seed caught {plant}"));
-    assert_eq!(run(plan(seed, Plant::None)).violations, [], "seed {seed}");
+    assert_found(plant, plan, |one| {
+        one.invariant == "flows" && one.message.starts_with(invariant)
+    });
 }
 
 mod nightly {
@@ -133,14 +122,10 @@ mod nightly {
             machines: 3,
             faults_ms: 100_000,
             fault_mix: FaultMix::Isolating,
-            plant: Plant::SkipLeaseCheck,
             ..Plan::of(seed)
         };
-        let caught = first_catch(plan, &["one_commander"]).expect("no seed caught it");
-        let honest = run(Plan {
-            plant: Plant::None,
-            ..caught
+        assert_found(Plant::SkipLeaseCheck, plan, |one| {
+            one.invariant == "one_commander"
         });
-        assert_eq!(honest.violations, [], "seed {}", caught.seed);
     }
 }

@@ -24,14 +24,14 @@ fn survives(cases: &[Case]) {
 }
 
 fn is_caught(plant: Plant, (seed, _): Case, invariant: &str) {
-    let violations = run(Plan {
+    let report = run(Plan {
         plant,
         ..Plan::with_slowness(seed, 3)
-    })
-    .violations;
+    });
     assert!(
-        violations.iter().any(|one| one.invariant == invariant),
-        "{plant}: {violations:?}"
+        report.violates(invariant),
+        "{plant}: {:?}",
+        report.violations
     );
 }
 

@@ -221,6 +221,15 @@ impl Machine {
         &self.journal
     }
 
+    /// Returns how often the journal has this event.
+    #[must_use]
+    pub fn count(&self, event: &Event) -> usize {
+        self.journal()
+            .iter()
+            .filter(|(_, one)| one == event)
+            .count()
+    }
+
     /// Whether the machine is powered on.
     #[must_use]
     pub const fn is_on(&self) -> bool {

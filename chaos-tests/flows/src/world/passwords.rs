@@ -1,7 +1,6 @@
 //! The password of the BMC in a [`World`].
 
 use super::World;
-use crate::machine::Event;
 use baton_engine::login;
 use baton_model::driver::BmcTarget;
 use baton_model::driver::passwords::LOGIN_KEYS;
@@ -56,10 +55,5 @@ impl World {
         self.run_until(|world| world.node().is_locked());
         self.run_until(|world| !world.node().is_locked());
         self.error().to_owned()
-    }
-
-    pub fn count(&self, event: &Event) -> usize {
-        let journal = self.machine.journal().iter();
-        journal.filter(|(_, one)| one == event).count()
     }
 }

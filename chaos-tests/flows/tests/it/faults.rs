@@ -8,13 +8,12 @@
 use baton_engine::interface::{CallError, Effect, Input};
 use baton_flows::invariants::{Invariant, Violation};
 use baton_flows::requests::{power, verb};
-use baton_flows::world::{LateCall, Point, World};
+use baton_flows::world::{LateCall, Point, Scenario, World};
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::RequestId;
 use baton_model::machine::{
     AgentCall, BmcCommand, BmcError, Call, Delivery, Flow, ProvisionCall, ProvisionError,
 };
-use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::{Caller, PowerRequest};
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::ramdisk::Ramdisk;
@@ -187,6 +186,19 @@ impl Fault {
         Ok(promise)
     }
 
+    /// Runs the scenario until the first command that matches, and injects this fault there.
+    pub(crate) fn at_command(self, scenario: &Scenario, matches: fn(&BmcCommand) -> bool) -> World {
+        let mut world = World::new(scenario);
+        loop {
+            let point = world.next_point().expect("the command is sent");
+            if matches!(call_of(&point), Some(Call::Send { command, .. }) if matches(command)) {
+                self.inject(&mut world, point).expect("no violation");
+                return world;
+            }
+            world.pass(point);
+        }
+    }
+
     /// Performs a person's action between an effect and its response.
     fn act(self, world: &mut World) -> Result<Promise, Violation> {
         let mut request = |request: NodeRequest| {
@@ -221,8 +233,7 @@ impl Fault {
                     ..NodeSettings::clone(&world.settings)
                 });
                 if !world.node().maintenance {
-                    let (on, reason) = (true, None);
-                    world.edit(vec![NodeEdit::Maintenance { on, reason }]);
+                    world.set_maintenance(true);
                     world.operator.maintenance_ends = Some(world.now + Duration::from_secs(30));
                 }
                 if pauses {

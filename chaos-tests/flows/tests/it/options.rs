@@ -4,12 +4,11 @@
 use crate::faults::Fault;
 use crate::scenarios::{clean, deploy, flow, service};
 use crate::steps;
-use baton_engine::interface::Effect;
 use baton_flows::machine::{Event, System};
 use baton_flows::requests::{object, verb};
-use baton_flows::world::{Point, Scenario, World};
+use baton_flows::world::{Scenario, World};
 use baton_model::hardware::Slot;
-use baton_model::machine::{BmcCommand, Call, Flow};
+use baton_model::machine::{BmcCommand, Flow};
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::Imported;
 use serde_json::json;
@@ -67,21 +66,6 @@ fn finished(scenario: &Scenario) -> World {
     world
 }
 
-/// Runs the scenario until the BMC has refused the first command that matches.
-fn refusing(scenario: &Scenario, matches: fn(&BmcCommand) -> bool) -> World {
-    let mut world = World::new(scenario);
-    loop {
-        let point = world.next_point().expect("the command is sent");
-        if let Point::Effect(Effect::Call { call, .. }) = &point
-            && matches!(call, Call::Send { command, .. } if matches(command))
-        {
-            Fault::Refused.inject(&mut world, point).expect("a refusal");
-            return world;
-        }
-        world.pass(point);
-    }
-}
-
 #[test]
 fn verify_steps_run_by_priority_on_the_interfaces_that_have_them() {
     let both = [("clear_job_queue", 5), ("reset_idrac", 9)];
@@ -121,10 +105,11 @@ fn verify_steps_run_by_priority_on_the_interfaces_that_have_them() {
 #[test]
 fn a_refused_clock_fails_the_verification_but_a_refused_job_does_not() {
     let scenario = verify("idrac-redfish", &[("clear_job_queue", 90)]);
-    let mut world = refusing(&scenario, |command| matches!(command, BmcCommand::Job(_)));
+    let mut world =
+        Fault::Refused.at_command(&scenario, |command| matches!(command, BmcCommand::Job(_)));
     world.ends_in(State::Manageable);
     assert!(world.machine.is_clock_set);
-    let mut world = refusing(&scenario, |command| {
+    let mut world = Fault::Refused.at_command(&scenario, |command| {
         matches!(command, BmcCommand::SetClock(_))
     });
     world.ends_in(State::Enroll);
@@ -154,7 +139,8 @@ fn a_machine_is_powered_off_after_a_failure_only_with_the_option() {
 #[test]
 fn an_abort_starts_the_instance_that_a_failed_service_has_powered_off() {
     let scenario = powering_off(step("bios.factory_reset", Flow::Service));
-    let mut world = refusing(&scenario, |command| *command == BmcCommand::ResetBios);
+    let mut world =
+        Fault::Refused.at_command(&scenario, |command| *command == BmcCommand::ResetBios);
     world.ends_in(State::ServiceFailed);
     assert!(!world.machine.is_on());
     world.set_maintenance(false);

@@ -2,13 +2,11 @@
 
 use crate::faults::Fault;
 use crate::scenarios::flow;
-use baton_engine::interface::Effect;
 use baton_flows::machine::{Account, Event, Machine};
 use baton_flows::world::passwords::{NEW, OLD, info_with, password_of};
-use baton_flows::world::{Point, Scenario, World};
+use baton_flows::world::{Scenario, World};
 use baton_model::command::{Refusal, Reply};
 use baton_model::ids::{LogIndex, RequestId};
-use baton_model::machine::Call;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::intent::PasswordWork;
 use baton_model::node::logins::RequiredChange;
@@ -80,8 +78,8 @@ fn a_rotation_costs_one_refused_login_and_its_lock_has_no_password() {
         }
     }
     assert!(world.has_rotated() && world.node().last_error.is_none());
-    assert_eq!(world.count(&Event::LoginRefused), 1);
-    assert_eq!(world.count(&Event::PasswordSet), 1);
+    assert_eq!(world.machine.count(&Event::LoginRefused), 1);
+    assert_eq!(world.machine.count(&Event::PasswordSet), 1);
 }
 
 #[test]
@@ -89,7 +87,7 @@ fn a_node_in_enroll_remembers_that_its_factory_password_is_replaced() {
     let mut world = World::new(&factory());
     assert_eq!(world.error_of_work(), "");
     assert!(world.has_rotated());
-    assert_eq!(world.count(&Event::PasswordSet), 1);
+    assert_eq!(world.machine.count(&Event::PasswordSet), 1);
     assert_eq!(world.node().required_change(), Some(RequiredChange::Done));
 }
 
@@ -105,17 +103,7 @@ fn a_declined_password_is_taken_back_with_the_reason() {
 #[test]
 fn a_declined_repetition_keeps_the_password_that_the_bmc_may_still_get() {
     for fault in [Fault::Lost, Fault::KillAfter] {
-        let mut world = World::new(&declined());
-        loop {
-            let point = world.next_point().expect("a command");
-            if let Point::Effect(Effect::Call { call, .. }) = &point
-                && matches!(call, Call::Send { .. })
-            {
-                fault.inject(&mut world, point).expect("no violation");
-                break;
-            }
-            world.pass(point);
-        }
+        let mut world = fault.at_command(&declined(), |_| true);
         let error = world.error_of_work();
         assert!(error.contains("keeps both passwords"), "{error}");
         let known = [false, true].map(|is_previous| password_of(world.node(), is_previous));
@@ -144,6 +132,6 @@ fn the_bmc_never_gets_a_password_that_somebody_else_has_stored() {
     world.request(RequestId("req-late".into()), request);
     let error = world.error_of_work();
     assert_eq!(world.finish(), Ok(()));
-    assert_eq!(world.count(&Event::PasswordSet), 0);
+    assert_eq!(world.machine.count(&Event::PasswordSet), 0);
     assert!(error.contains("somebody else"), "{error}");
 }

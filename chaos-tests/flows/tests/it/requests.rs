@@ -326,13 +326,7 @@ fn no_interruption_continues_a_deployment_after_an_erasure_was_requested() {
     let scenario = steps::one("raid.apply_configuration", "redfish", Flow::Deploy).unwrap();
     let mut world = World::until(&scenario, |world| world.machine.is_writing());
     let written = Event::Step("deploy.write_image".into());
-    let has_image = |world: &World| {
-        world
-            .machine
-            .journal()
-            .iter()
-            .any(|(_, event)| *event == written)
-    };
+    let has_image = |world: &World| world.machine.count(&written) > 0;
     let mut undisturbed = world.clone();
     undisturbed.ends_in(State::Active);
     assert!(has_image(&undisturbed));

@@ -26,7 +26,6 @@ pub(super) struct Inner {
     /// Hosts with power. A host without power drops all packets.
     pub(super) powered: BTreeSet<Host>,
     pub(super) wake: Vec<Waker>,
-    pub(super) carried: u64,
 }
 
 pub(super) struct Link {
@@ -112,7 +111,6 @@ impl Inner {
             numbers: 0,
             powered: BTreeSet::new(),
             wake: Vec::new(),
-            carried: 0,
         }
     }
 
@@ -156,7 +154,6 @@ impl Inner {
         if !self.powered.contains(&to) {
             return;
         }
-        self.carried += 1;
         match event.packet {
             Packet::Bytes { pipe, bytes } => {
                 let Some(open) = self.pipes.get_mut(&pipe) else {

@@ -83,12 +83,6 @@ impl Net {
         }
     }
 
-    /// Segments delivered so far.
-    #[must_use]
-    pub fn carried(&self) -> u64 {
-        self.inner().carried
-    }
-
     // --- Faults ----------------------------------------------------------------------------------
 
     /// Switches the power of a host on or off.

@@ -12,6 +12,7 @@ use baton_bmc_sim::Fault;
 use baton_bmc_sim::fault::Part;
 use baton_bmc_sim::journal::Edge;
 use baton_config::Config;
+use baton_flows::requests::power;
 use baton_model::command::{Command, EditNode};
 use baton_model::driver::BmcTarget;
 use baton_model::endpoint::BlockPrefix;
@@ -199,14 +200,9 @@ impl Case {
     }
 
     fn request(self) -> NodeRequest {
-        let power = |caller, request| NodeRequest::Power {
-            request,
-            timeout_s: None,
-            caller,
-        };
         match self.action {
-            Action::Request(caller, request) => power(caller, request),
-            Action::Restart(Some(caller)) => power(caller, PowerRequest::On),
+            Action::Request(caller, request) => power(request, caller),
+            Action::Restart(Some(caller)) => power(PowerRequest::On, caller),
             Action::Restart(None) => NodeRequest::SyncNow,
             Action::RebootStep => {
                 let steps = json!({"service_steps": [{"interface": "power", "step": "reboot"}], "disable_ramdisk": true});

@@ -1,6 +1,6 @@
 //! The sequences of a few seeds, and those that other seeds have found.
 
-use super::DEPLOY;
+use super::{DEPLOY, DEPLOYED};
 use baton_fleet::kinds::Action;
 use baton_flows::machine::{Commands, Handling, Quirk};
 use baton_flows::sequences::seed::Plan;
@@ -27,7 +27,7 @@ fn the_sequences_of_a_few_seeds() {
 #[test]
 #[ignore = "slow"]
 fn a_reinstallation_keeps_all_guarantees_whatever_interrupts_it() {
-    let search = Search::new(Defaults::Setup, &[Event::Backup, DEPLOY]);
+    let search = Search::new(Defaults::Setup, DEPLOYED);
     for (event, moment) in Event::all()
         .into_iter()
         .flat_map(|one| [1, 2, 8, 16].map(|at| (one, at)))
@@ -59,9 +59,7 @@ fn is_safe_during_erasure(actions: &[Action]) -> bool {
             .iter()
             .map(|action| (Event::Selected(*action), None)),
     );
-    Search::new(Defaults::Plain, &[Event::Backup, DEPLOY])
-        .check(&path)
-        .is_ok()
+    Search::new(Defaults::Plain, DEPLOYED).check(&path).is_ok()
 }
 
 #[test]
@@ -86,11 +84,7 @@ fn work_after_a_restore_takes_no_result_of_the_agent_for_its_own() {
         (Event::Restore, None),
         (Event::Selected(Action::Release), None),
     ];
-    assert!(
-        Search::new(Defaults::Setup, &[Event::Backup, DEPLOY])
-            .check(&path)
-            .is_ok()
-    );
+    assert!(Search::new(Defaults::Setup, DEPLOYED).check(&path).is_ok());
 }
 
 #[test]
@@ -131,11 +125,7 @@ fn an_end_of_the_maintenance_before_the_first_read_of_a_restore_promises_no_star
         (Event::Selected(Action::Adopt), None),
         (Event::Selected(Action::Power(PowerRequest::On)), None),
     ];
-    assert!(
-        Search::new(Defaults::Setup, &[Event::Backup, DEPLOY])
-            .check(&path)
-            .is_ok()
-    );
+    assert!(Search::new(Defaults::Setup, DEPLOYED).check(&path).is_ok());
 }
 
 #[test]
@@ -247,7 +237,7 @@ fn a_leak_that_a_stop_has_overtaken_is_stored_afterwards() {
 
 #[test]
 fn a_stop_waits_for_no_clean_up_although_its_protection_has_ended_meanwhile() {
-    let mut search = Search::new(Defaults::Setup, &[Event::Backup, DEPLOY]);
+    let mut search = Search::new(Defaults::Setup, DEPLOYED);
     search.use_basic_authentication();
     let switching = &mut search.start().world.machine.switching;
     (switching.takes, switching.is_shown) = (Duration::from_secs(8), true);

@@ -12,6 +12,8 @@ use baton_flows::sequences::{Defaults, Event, Search};
 use baton_model::node::provision::Verb;
 
 const DEPLOY: Event = Event::DEPLOY;
+const DEPLOYED: &[Event] = &[Event::Backup, DEPLOY];
+const RESTORED: &[Event] = &[Event::Backup, DEPLOY, Event::Restore];
 
 fn holds(defaults: Defaults, start: &[Event]) {
     holds_after(defaults, start, &Event::all());
@@ -68,23 +70,23 @@ fn three_events_on_a_free_machine_with_the_defaults_of_setup() {
 #[test]
 #[ignore = "slow"]
 fn three_events_on_a_deployed_machine_with_plain_defaults() {
-    holds(Defaults::Plain, &[Event::Backup, DEPLOY]);
+    holds(Defaults::Plain, DEPLOYED);
 }
 
 #[test]
 #[ignore = "slow"]
 fn three_events_on_a_deployed_machine_with_the_defaults_of_setup() {
-    holds(Defaults::Setup, &[Event::Backup, DEPLOY]);
+    holds(Defaults::Setup, DEPLOYED);
 }
 
 #[test]
 #[ignore = "slow"]
 fn three_events_after_a_restore_with_plain_defaults() {
-    holds(Defaults::Plain, &[Event::Backup, DEPLOY, Event::Restore]);
+    holds(Defaults::Plain, RESTORED);
 }
 
 #[test]
 #[ignore = "slow"]
 fn three_events_after_a_restore_with_the_defaults_of_setup() {
-    holds(Defaults::Setup, &[Event::Backup, DEPLOY, Event::Restore]);
+    holds(Defaults::Setup, RESTORED);
 }

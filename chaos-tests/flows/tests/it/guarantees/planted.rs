@@ -1,7 +1,7 @@
 //! Tests that the search finds a deliberate bug for each guarantee. It gets a few events, and has
 //! to find their order and their moments.
 
-use super::DEPLOY;
+use super::{DEPLOY, DEPLOYED, RESTORED};
 use baton_fleet::kinds::Action;
 use baton_flows::judge::Guarantee;
 use baton_flows::sequences::Event::{self, Named, Selected};
@@ -11,8 +11,6 @@ use baton_model::node::power::PowerRequest;
 use baton_model::node::protection::ProtectionKind as Kind;
 use baton_model::node::provision::Verb;
 
-const DEPLOYED: &[Event] = &[Event::Backup, DEPLOY];
-const RESTORED: &[Event] = &[Event::Backup, DEPLOY, Event::Restore];
 const FENCE: Event = Named(Action::Fence);
 const MAINTENANCE: Event = Selected(Action::SetMaintenance);
 const START: Event = Event::NovaPower(PowerRequest::On);

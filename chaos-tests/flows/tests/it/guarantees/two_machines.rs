@@ -1,6 +1,6 @@
 //! The searches with a second machine.
 
-use super::DEPLOY;
+use super::{DEPLOY, DEPLOYED};
 use baton_fleet::kinds::Action;
 use baton_flows::judge::Guarantee;
 use baton_flows::sequences::{Defaults, Event, Search};
@@ -27,8 +27,7 @@ fn three_events_beside_a_neighbour_or_a_child() {
 
 #[test]
 fn routine_operations_begin_after_work_that_waits_after_a_takeover() {
-    let start = [Event::Backup, DEPLOY];
-    let mut search = Search::with_neighbour(Defaults::Plain, Some(Relation::Unrelated), &start);
+    let mut search = Search::with_neighbour(Defaults::Plain, Some(Relation::Unrelated), DEPLOYED);
     search.use_basic_authentication();
     let delete = Event::Provision(baton_model::node::provision::Verb::Delete);
     let work = [(delete, Some(20)), (Event::OrderlyReboot, None)];
