@@ -206,6 +206,12 @@ pub fn members(mut rest: &str) -> impl Iterator<Item = (String, &str)> {
     std::iter::from_fn(move || Some((next(&mut rest)?.0, next::<IgnoredAny>(&mut rest)?.1)))
 }
 
+/// Returns the text of one member of a valid JSON object, without reading those after it.
+#[must_use]
+pub fn member<'a>(object: &'a str, name: &str) -> Option<&'a str> {
+    members(object).find_map(|(key, text)| (key == name).then_some(text))
+}
+
 /// Parses only the wanted members of a valid JSON object.
 pub(crate) fn parse_members(text: &str, is_wanted: fn(&str) -> bool) -> Map<String, Value> {
     let wanted = members(text).filter(|(key, _)| is_wanted(key));

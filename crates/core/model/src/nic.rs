@@ -8,6 +8,7 @@ use crate::host_interface::{
 use crate::ids::NodeId;
 use crate::inspection::cards::booted_from;
 use crate::inspection::subnet::is_in;
+use crate::json::member;
 use crate::large::Unreadable;
 use crate::machine::{SystemPort, is_mac};
 use crate::node::record::NodeRecord;
@@ -41,7 +42,9 @@ pub fn stored_inventory(state: &ClusterState, node: NodeId) -> Result<Value, Unr
     let Some(stored) = state.objects().get(Kind::Inventory, node.0) else {
         return Ok(Value::Null);
     };
-    let inventory = stored.load_body()?.to_map().remove("inventory");
+    // `plugin_data` can be much larger.
+    let body = stored.load_body()?;
+    let inventory = member(body.text(), "inventory").and_then(|text| text.parse().ok());
     Ok(inventory.unwrap_or_default())
 }
 
@@ -131,13 +134,12 @@ fn is_pxe_enabled(port: &Object) -> bool {
     port.fields().get("pxe_enabled") != Some(&Value::Bool(false))
 }
 
-/// Returns the port that most likely reaches the network, by the records alone.
+/// Returns the port that most likely reaches the network, by the records and the stored `inventory`.
 #[must_use]
-pub fn likely(state: &ClusterState, node: &NodeRecord) -> Option<String> {
-    let inventory = stored_inventory(state, node.id).unwrap_or_default();
-    let booted = booted_from(&inventory);
+pub fn likely(state: &ClusterState, node: &NodeRecord, inventory: &Value) -> Option<String> {
+    let booted = booted_from(inventory);
     let rank = |(mac, port): &(String, &Arc<Object>)| {
-        let seen = interfaces(&inventory).find(|one| mac_of(one).as_ref() == Some(mac));
+        let seen = interfaces(inventory).find(|one| mac_of(one).as_ref() == Some(mac));
         let has_link = seen.is_some_and(|one| one["has_carrier"] == true);
         let has_booted = booted.as_ref() == Some(mac);
         (!is_pxe_enabled(port), !has_booted, !has_link, mac.clone())

@@ -388,15 +388,42 @@ impl AdminClient {
         }
     }
 
+    /// Returns at least the nodes of these rows, with their ports, by UUID.
+    async fn records_of(
+        &self,
+        rows: &[Row],
+    ) -> Result<HashMap<String, (Value, Vec<Value>)>, ClientError> {
+        /// Two requests for each of so many nodes take as long as the lists of a large fleet.
+        const SINGLE_NODES_MAX: usize = 200;
+        let (mut nodes, mut ports) = (Vec::new(), Vec::new());
+        if rows.len() > SINGLE_NODES_MAX {
+            nodes = self.list_all("nodes", "detail=true").await?;
+            ports = self.list_all("ports", "detail=true").await?;
+        } else {
+            for uuid in rows.iter().map(|(_, details)| &details.uuid) {
+                nodes.push(self.get(&format!("/v1/nodes/{uuid}")).await?);
+                let query = format!("detail=true&node={uuid}");
+                ports.extend(self.list_all("ports", &query).await?);
+            }
+        }
+        let with_uuid = |node: Value| Some((node["uuid"].as_str()?.to_owned(), (node, Vec::new())));
+        let mut records: HashMap<_, _> = nodes.into_iter().filter_map(with_uuid).collect();
+        for port in ports {
+            let owner = port["node_uuid"].as_str();
+            if let Some((_, own)) = owner.and_then(|uuid| records.get_mut(uuid)) {
+                own.push(port);
+            }
+        }
+        Ok(records)
+    }
+
     /// Formats the whole records of nodes as an inventory file.
     async fn full_inventory(&self, rows: &[Row]) -> Result<String, ClientError> {
         let (mut nodes, mut omitted) = (Vec::new(), Vec::new());
+        let mut records = self.records_of(rows).await?;
         for (_, details) in rows {
-            let uuid = &details.uuid;
-            let node = self.get(&format!("/v1/nodes/{uuid}")).await?;
-            let ports = self
-                .list_all("ports", &format!("detail=true&node={uuid}"))
-                .await?;
+            let deleted = || ClientError::new(format!("{} was deleted meanwhile", details.name));
+            let (node, ports) = records.remove(&details.uuid).ok_or_else(deleted)?;
             if ports.iter().any(|port| !port["portgroup_uuid"].is_null()) {
                 output::warn(&format!(
                     "{}: the export lacks its port groups",

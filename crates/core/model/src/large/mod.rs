@@ -9,7 +9,7 @@ pub use value::{Large, Preloading, StoredText};
 
 use crate::command::Command;
 use crate::host_interface::is_host_interface;
-use crate::json::{Json, members, parse_members};
+use crate::json::{Json, member, parse_members};
 use crate::node::edit::Refused;
 use crate::node::record::NodeRecord;
 use crate::node::system::{MARKER, is_marked};
@@ -222,9 +222,7 @@ pub fn summary(record: &Stored) -> Json {
         }
         Stored::Object(object) if object.kind == Kind::Inventory => {
             // A join does this for each node, so only the needed members are parsed.
-            let inventory =
-                members(object.body.summary().text()).find(|(key, _)| key == "inventory");
-            let inventory = inventory.map_or("", |(_, text)| text);
+            let inventory = member(object.body.summary().text(), "inventory").unwrap_or_default();
             let inventory = Value::from(parse_members(inventory, |key| {
                 matches!(key, "interfaces" | "system_vendor")
             }));

@@ -14,6 +14,7 @@ use baton_model::driver::BmcTarget;
 use baton_model::driver::redfish::SERVICE_ROOT;
 use baton_model::hardware::bmc_target;
 use baton_model::ids::NodeId;
+use baton_model::json::member;
 use baton_model::nic;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::{Kind, Object};
@@ -32,11 +33,6 @@ const TEXT_CHARS_MAX: usize = 80;
 /// Maximum number of disks of a node. The largest storage servers have about a hundred.
 const DISKS_MAX: usize = 256;
 
-#[derive(Default, Deserialize)]
-struct StoredInventory {
-    inventory: Inventory,
-}
-
 /// The parts of an inventory that are shown. The rest is skipped without being stored.
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -50,8 +46,9 @@ struct Inventory {
 impl Inventory {
     /// The list of problems names a damaged inventory, which is empty here.
     fn of(stored: &Object) -> Self {
-        let read = || serde_json::from_str::<StoredInventory>(stored.load_body().ok()?.text()).ok();
-        read().unwrap_or_default().inventory
+        let read =
+            || serde_json::from_str(member(stored.load_body().ok()?.text(), "inventory")?).ok();
+        read().unwrap_or_default()
     }
 
     /// Returns the maker and the product. `maker` is used if the inventory names none.

@@ -509,3 +509,25 @@ async fn machines_of_a_restore_are_accepted_only_with_a_selector() {
     baton(&world, "corrections accept held=restore").await;
     assert_eq!(names(&world, "held!=none").await, "");
 }
+
+#[tokio::test]
+async fn the_export_of_a_large_fleet_has_the_same_entries_as_that_of_single_nodes() {
+    let world = World::new();
+    for number in 0..202 {
+        let node = world.enroll(&format!("m{number:03}")).await;
+        for card in 0..2 {
+            let address = format!("52:54:00:00:{number:02x}:0{card}");
+            let port = json!({"node_uuid": node, "address": address});
+            world.post("/v1/ports", port).await.expect(201);
+        }
+    }
+    let export = async |select: &str| {
+        let text = baton(&world, &format!("nodes {select} --format inventory")).await;
+        let mut file: Value = serde_json::from_str(&text).expect("JSON");
+        file["nodes"].take()
+    };
+    let (many, one) = (export("m[001-201]").await, export("m201").await);
+    assert_eq!(many.as_array().map(Vec::len), Some(201));
+    assert_eq!(many[200], one[0]);
+    assert!(one.to_string().contains("52:54:00:00:c9:01"), "{one}");
+}

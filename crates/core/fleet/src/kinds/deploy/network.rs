@@ -37,7 +37,7 @@ impl Network {
     ) -> Result<Self, String> {
         let ports = nic::ports(state, node.id).into_iter();
         let macs: Vec<String> = ports.map(|(mac, _)| mac).collect();
-        let port = nic::named(state, node).or_else(|| nic::likely(state, node));
+        let port = nic::named(state, node).or_else(|| nic::likely(state, node, inventory));
         let may_bond = !wanted.has_ignition && nic::extra(node)[NAMED_MAC] != NO_PORT;
         let links = port
             .as_ref()

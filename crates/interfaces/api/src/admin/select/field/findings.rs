@@ -4,7 +4,7 @@
 use super::{FieldPath, descend};
 use crate::http::policy::Action;
 use baton_model::ids::NodeId;
-use baton_model::json::{Json, members};
+use baton_model::json::{Json, member, members};
 use baton_model::mask::{Audience, mask, may_hold_secret};
 use baton_model::object::{Kind, Object};
 use baton_model::state::ClusterState;
@@ -144,11 +144,6 @@ impl Findings {
         };
         Some(descend(part, segments))
     }
-}
-
-/// Returns the text of a member of a JSON object.
-fn member<'a>(object: &'a str, name: &str) -> Option<&'a str> {
-    members(object).find_map(|(key, text)| (key == name).then_some(text))
 }
 
 /// Parses and masks the member `name` of an object, or else all members. Of each, the result has
