@@ -140,7 +140,9 @@ class Storage:
         return {one.content: one for one in volumes if one.content}
 
     def remove(self, disk: Disk) -> None:
-        for array in disk.arrays():
+        # An array runs on after its superblocks were erased.
+        running = [one for one in self.names if isinstance(one, Array) and disk in one.disks()]
+        for array in [*disk.arrays(), *running]:
             array.members = [one for one in array.members if disk not in one.disks()]
             if not array.members:
                 self.names.pop(array, None)

@@ -182,10 +182,6 @@ impl Cluster {
             let applied = image.meta.last_log_id;
             let next = applied.map_or(0, |id| id.index + 1);
             let written = self.apply_rest_of_log(&mut image.snapshot.0, next).await;
-            let written = written.map_err(|detail| ClusterError::Core {
-                attempt: "take a backup",
-                detail,
-            })?;
             image.meta.last_log_id = written.or(applied);
         }
         let (host, env) = (self.host_name().to_owned(), &self.inner().env);

@@ -10,20 +10,27 @@ use baton_model::port::emergency::LocalRecords;
 use baton_model::state::ClusterState;
 use openraft::EntryPayload;
 use openraft::storage::RaftLogReader as _;
+use std::fmt::Display;
 
 impl Cluster {
     /// Applies the entries of the local log from index `next` on to a copy of the records, whether
-    /// or not they are known to be committed. Returns the id of the last one.
+    /// or not they are known to be committed. Returns the id of the last one. It stops at damage,
+    /// because its callers have no other records to turn to.
     pub(crate) async fn apply_rest_of_log(
         &self,
         state: &mut ClusterState,
         next: u64,
-    ) -> Result<Option<LogId>, String> {
+    ) -> Option<LogId> {
+        let warn =
+            |error: &dyn Display| tracing::warn!(%error, "could not read the end of the log");
         let entries = self.inner().log.clone().try_get_log_entries(next..).await;
         let mut last_applied = None;
-        for entry in entries.map_err(|error| error.to_string())? {
+        for entry in entries.inspect_err(|error| warn(error)).unwrap_or_default() {
             if let EntryPayload::Normal(bytes) = entry.payload {
-                let proposals = decode_proposals(&bytes.0).map_err(|error| error.to_string())?;
+                let Ok(proposals) = decode_proposals(&bytes.0).inspect_err(|error| warn(error))
+                else {
+                    break;
+                };
                 let index = LogIndex(entry.log_id.index);
                 for (place, proposal) in (0..=u8::MAX).zip(proposals) {
                     apply(state, Position { index, place }, proposal);
@@ -31,7 +38,7 @@ impl Cluster {
             }
             last_applied = Some(entry.log_id);
         }
-        Ok(last_applied)
+        last_applied
     }
 }
 
@@ -42,12 +49,7 @@ impl LocalRecords for Cluster {
             // The copy can be ahead of this index. `apply` ignores a proposal that it has seen.
             let next = *inner.applied.borrow() + 1;
             let mut state = inner.view.copy();
-            if let Err(error) = self.apply_rest_of_log(&mut state, next).await {
-                tracing::warn!(
-                    error,
-                    "could not read the end of the log; using older records"
-                );
-            }
+            self.apply_rest_of_log(&mut state, next).await;
             state
         })
     }

@@ -218,6 +218,8 @@ features! {
         DecisionHistory,
         /// The history gets no row when the repetition of an emergency stop fails as before.
         QuietRepetitions,
+        /// An emergency stop is stored although the machine has the fence of a reboot.
+        StopsInReboots,
     }
 }
 

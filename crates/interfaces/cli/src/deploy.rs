@@ -318,10 +318,12 @@ impl AdminClient {
             keep_data: args.keep_data,
             wait_minutes: waits.then(|| args.wait.flatten().unwrap_or(WAIT_MINUTES)),
         };
-        let body = |dry_run, digest| {
+        // Without a question too, no machine is deployed that the preview has not checked.
+        let digest = Some(preview.digest.clone());
+        let body = |dry_run| {
             let usual = wire::BulkRequest::new(select.clone());
             wire::BulkRequest {
-                digest,
+                digest: digest.clone(),
                 as_of: preview.as_of,
                 failures: args.failures,
                 at_once,
@@ -333,24 +335,20 @@ impl AdminClient {
             }
         };
         let path = format!("{PATH}?progress=true&widen={}", args.at_once.is_none());
-        // An empty preview has no question, and so must start nothing.
-        let mut digest = (!has_machines).then(|| preview.digest.clone());
         if has_machines && !args.yes && !args.dry_run {
-            let shown = Some(preview.digest.clone());
             // Some warnings need the image, and would come too late for an instance.
             if overwrites && preview.active > 0 && io::stdin().is_terminal() {
                 print("comparing the image with the machines");
-                let trial = body(true, shown.clone());
-                for report in self.reports_of(&path, &trial, print).await?.0 {
+                for report in self.reports_of(&path, &body(true), print).await?.0 {
                     print(&describe(&report));
                 }
             }
-            digest = self.confirm(&question, Scope::Preview(shown))?;
+            self.confirm(&question, Scope::Preview(digest.clone()))?;
         }
         if has_machines {
             print("downloading and verifying the image");
         }
-        let result = self.run_bulk(&path, &body(args.dry_run, digest), out).await;
+        let result = self.run_bulk(&path, &body(args.dry_run), out).await;
         if args.dry_run {
             print("nothing was changed");
         } else if result.is_err() && (!overwrites || select.contains("image!=")) {

@@ -223,6 +223,24 @@ fn a_stop_stands_in_the_maintenance_that_it_has_caused() {
 }
 
 #[test]
+fn a_stop_outlasts_the_fence_of_a_reboot_that_could_not_start_the_machine() {
+    let search = Search::new(Defaults::Plain, &[DEPLOY]);
+    let path = |moment| {
+        [
+            (Event::Provision(Verb::Delete), Some(moment)),
+            (Event::FenceReboot, None),
+            (Event::Selected(Action::EmergencyOff), None),
+            (Event::Named(Action::EndMaintenance), None),
+        ]
+    };
+    for moment in 1..30 {
+        let site = search.site_after(&path(moment));
+        let is_stopped = site.node().is_protected_by(ProtectionKind::EmergencyStop);
+        assert!(is_stopped, "{moment}");
+    }
+}
+
+#[test]
 fn a_leak_that_a_stop_has_overtaken_is_stored_afterwards() {
     let mut search = Search::new(Defaults::Setup, &[]);
     Arc::make_mut(&mut search.start().world.settings).force = false;

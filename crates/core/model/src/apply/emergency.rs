@@ -24,7 +24,7 @@ impl Entry<'_> {
             _ => None,
         });
         if let Some(work) = &work {
-            protections::follow_request(record, work);
+            protections::follow_request(self.state, record, work);
             if self.state.has(Feature::ComparisonStops) {
                 record.note_stop_request(work);
             }

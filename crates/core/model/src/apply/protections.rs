@@ -95,12 +95,14 @@ pub(super) fn note_emergency(record: &mut NodeRecord) {
 }
 
 /// Begins or ends an emergency stop for an accepted request.
-pub(super) fn follow_request(record: &mut NodeRecord, work: &IntentKind) {
+pub(super) fn follow_request(state: &ClusterState, record: &mut NodeRecord, work: &IntentKind) {
+    // The power-off of a reboot leaves no stop behind.
     if let IntentKind::Power {
-        caller: Some(Caller::Emergency | Caller::Fence),
+        caller: Some(caller @ (Caller::Emergency | Caller::Fence)),
         ..
     } = work
-        && !record.is_fenced_for_reboot()
+        && (!record.is_fenced_for_reboot()
+            || *caller == Caller::Emergency && state.has(Feature::StopsInReboots))
     {
         note_emergency(record);
     } else if work.asks_for_start() && is_migrated(record) {

@@ -96,8 +96,14 @@ impl Holders {
     fn leave_data(&mut self, disk: Disk, cause: Unerased) {
         let project = self.all().find(|holder| **holder != Holder::Operator);
         let holder = project.or_else(|| self.all().next()).cloned();
-        let is_noted = |one: &UnerasedDisk| one.disk.is_same(&disk) && one.cause == cause;
-        let is_new = !self.unerased.iter().any(is_noted) && self.unerased.len() < DISKS_MAX;
+        let is_noted = |one: &&UnerasedDisk| one.disk.is_same(&disk) && one.cause == cause;
+        let is_new = match Vec::from_iter(self.unerased.iter().filter(is_noted))[..] {
+            [] => true,
+            // Each holder can write to it. Two already make an erasure due for everybody.
+            [first] => cause == Unerased::Shared && Some(&first.holder) != holder.as_ref(),
+            _ => false,
+        };
+        let is_new = is_new && self.unerased.len() < DISKS_MAX;
         self.unerased
             .extend(holder.filter(|_| is_new).map(|holder| UnerasedDisk {
                 disk,
@@ -133,13 +139,12 @@ impl Holders {
                 .disk
                 .count_in(erasure.disks.iter().map(|(disk, _)| disk));
             let is_left = |(disk, cause): &_| one.disk.is_same(disk) && one.cause == *cause;
-            let is_absent = match one.cause {
-                Unerased::Missing(alike) => found <= alike,
-                Unerased::ReadOnly | Unerased::BesideArray => found == 0,
-                // A remote disk that the machine no longer sees is out of the next holder's reach.
-                Unerased::Shared => false,
+            let alike = if let Unerased::Missing(alike) = one.cause {
+                alike
+            } else {
+                0
             };
-            is_absent || erasure.unerased.iter().any(is_left)
+            found <= alike || erasure.unerased.iter().any(is_left)
         });
         for (disk, cause) in &erasure.unerased {
             self.leave_data(disk.clone(), *cause);

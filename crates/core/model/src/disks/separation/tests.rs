@@ -245,7 +245,7 @@ fn a_disk_with_room_beside_an_array_that_stays_is_reported() {
 }
 
 #[test]
-fn a_shared_disk_keeps_its_holder_until_it_is_erased_or_unmapped() {
+fn a_shared_disk_keeps_its_holder_until_it_is_erased() {
     let share = |node: &mut NodeRecord, is_shared: bool| {
         let disk = SystemDisk::of(&inventory("L")["disks"][0]);
         let kept = is_shared.then(|| KeepReason::Shared("other".into()));
@@ -264,9 +264,21 @@ fn a_shared_disk_keeps_its_holder_until_it_is_erased_or_unmapped() {
     assert!(!is_due(&node));
     share(&mut node, false);
     assert!(is_due(&node));
-    for today in ["ABCL", "ABC"] {
-        let mut node = node.clone();
-        erase(&mut node, &inventory(today));
-        assert!(node.holders().is_empty(), "{today}");
-    }
+    // Its path is down for a while.
+    erase(&mut node, &inventory("ABC"));
+    assert!(is_due(&node));
+
+    let mut written_twice = node.clone();
+    share(&mut written_twice, true);
+    enter(
+        &mut written_twice,
+        &[Available, Deploying, Active, Deleting, Cleaning],
+    );
+    erase(&mut written_twice, &inventory("ABCL"));
+    share(&mut written_twice, false);
+    lend(&mut written_twice, "red");
+    assert!(is_due(&written_twice));
+
+    erase(&mut node, &inventory("ABCL"));
+    assert!(node.holders().is_empty());
 }
