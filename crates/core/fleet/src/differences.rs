@@ -3,6 +3,7 @@
 
 use crate::backend::Request;
 use baton_model::authority::lost_at_handover;
+use baton_model::disks::Holder;
 use baton_model::driver::passwords;
 use baton_model::hardware::Provided;
 use baton_model::inspection_rules::node_fields;
@@ -87,6 +88,38 @@ pub(crate) fn of(
     lines
 }
 
+fn new_value(change: &Value) -> Option<&Value> {
+    change.get("value").filter(|_| change["op"] != "remove")
+}
+
+/// Returns the owner and the lessee after a patch.
+fn projects_after<'a>(
+    node: &'a NodeRecord,
+    patch: &'a [Value],
+) -> (Option<&'a str>, Option<&'a str>) {
+    let after = |path: &str, before: Option<&'a str>| {
+        let last = patch.iter().rfind(|change| change["path"] == path);
+        last.map_or(before, |change| new_value(change)?.as_str())
+    };
+    (
+        after("/owner", node.owner.as_deref()),
+        after("/lessee", node.lessee.as_deref()),
+    )
+}
+
+/// Returns whose data is erased after a patch, unless the node has a runbook for cleaning.
+#[must_use]
+pub fn erased_by_patch(node: &NodeRecord, patch: &[Value], provided: Provided) -> Option<Holder> {
+    let (owner, lessee) = projects_after(node, patch);
+    if (owner, lessee) == (node.owner.as_deref(), node.lessee.as_deref()) {
+        return None;
+    }
+    let mut changed = node.clone();
+    (changed.owner, changed.lessee) = (owner.map(Into::into), lessee.map(Into::into));
+    let provided = provided.without_runbook().unwrap_or(provided);
+    provided.erases_after_edit(&changed).cloned()
+}
+
 /// Returns a line for each value that a patch removes or changes without naming it, and for an
 /// erasure that it starts.
 fn side_effects(
@@ -97,12 +130,9 @@ fn side_effects(
 ) -> Vec<String> {
     let stored = node.driver_info.to_map();
     let (mut info, mut set) = (stored.clone(), BTreeSet::new());
-    let (mut owner, mut lessee) = (node.owner.as_deref(), node.lessee.as_deref());
     for change in patch {
-        let value = change.get("value").filter(|_| change["op"] != "remove");
+        let value = new_value(change);
         match change["path"].as_str().unwrap_or_default() {
-            "/owner" => owner = value.and_then(Value::as_str),
-            "/lessee" => lessee = value.and_then(Value::as_str),
             "/driver_info" => {
                 info = value
                     .and_then(Value::as_object)
@@ -129,6 +159,7 @@ fn side_effects(
         ),
         false => format!("driver_info/{key} is removed"),
     });
+    let (owner, lessee) = projects_after(node, patch);
     let lost = lost_at_handover(state, node, owner, lessee).into_iter();
     let lost = lost.map(|path| {
         format!(
@@ -142,15 +173,11 @@ fn side_effects(
     let has_moved = changed.rack() != node.rack() && &*changed.rack() != rack::UNKNOWN;
     let rack =
         has_moved.then(|| format!("rack: {} -> {}", json!(node.rack()), json!(changed.rack())));
-    (changed.owner, changed.lessee) = (owner.map(Into::into), lessee.map(Into::into));
-    let is_reassigned = (&changed.owner, &changed.lessee) != (&node.owner, &node.lessee);
-    let (provided, condition) = match provided.without_runbook() {
-        Some(usual) => (usual, "unless it has a runbook for cleaning, "),
-        None => (provided, ""),
+    let condition = match provided.without_runbook() {
+        Some(_) => "unless it has a runbook for cleaning, ",
+        None => "",
     };
-    let holder = provided
-        .erases_after_edit(&changed)
-        .filter(|_| is_reassigned);
+    let holder = erased_by_patch(node, patch, provided);
     let erasure = holder.map(|holder| {
         format!(
             "{condition}its disks are overwritten, which can take hours, because they have data of {holder}"

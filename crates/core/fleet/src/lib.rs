@@ -22,6 +22,8 @@ pub mod retry;
 pub mod rollouts;
 pub mod runner;
 
+pub use differences::erased_by_patch;
+
 /// Returns the state of an empty cluster at the current feature level.
 #[cfg(test)]
 fn empty_state() -> baton_model::state::ClusterState {

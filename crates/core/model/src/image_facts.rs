@@ -22,4 +22,17 @@ pub struct ImageFacts {
     /// Whether it has the file system of a CD. Live systems boot from a disk all the same.
     #[serde(default, with = "crate::level::Since::<8>")]
     pub is_iso: bool,
+    /// Where its last partition ends, if none of them can take a config drive. The agent then
+    /// needs room for a new one.
+    #[serde(default, with = "crate::level::Since::<9>")]
+    pub partitions_end: Option<u64>,
+}
+
+impl ImageFacts {
+    /// Returns the size that a disk certainly needs for the image and a config drive.
+    #[must_use]
+    pub fn bytes_with_drive(&self) -> Option<u64> {
+        let with_drive = |end: u64| end.saturating_add(crate::disks::CONFIG_DRIVE_BYTES);
+        Some(self.bytes?.max(self.partitions_end.map_or(0, with_drive)))
+    }
 }

@@ -241,6 +241,24 @@ fn a_stop_outlasts_the_fence_of_a_reboot_that_could_not_start_the_machine() {
 }
 
 #[test]
+fn a_shutdown_does_not_hold_up_the_repetition_of_a_stop() {
+    let search = Search::new(Defaults::Plain, &[DEPLOY]);
+    for stop in [Action::Lockout, Action::EmergencyOff] {
+        for shutdown in [Event::NovaPower, Event::Power] {
+            for moment in 1..30 {
+                let path = [
+                    (Event::Selected(stop), None),
+                    (Event::DroppedStops, None),
+                    (Event::PowerButton, Some(moment)),
+                    (shutdown(PowerRequest::SoftOff), None),
+                ];
+                assert_eq!(search.check(&path).map(drop), Ok(()), "{path:?}");
+            }
+        }
+    }
+}
+
+#[test]
 fn a_leak_that_a_stop_has_overtaken_is_stored_afterwards() {
     let mut search = Search::new(Defaults::Setup, &[]);
     Arc::make_mut(&mut search.start().world.settings).force = false;

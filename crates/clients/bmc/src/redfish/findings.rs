@@ -91,6 +91,8 @@ impl Conversation<'_> {
             .linked(&bios, "/@Redfish.Settings/SettingsObject")
             .await
         {
+            // The caller repeats the read, and then learns what is pending.
+            Err(busy @ BmcError::Busy { .. }) => return Err(busy),
             // A broken settings resource must not hide the versions and the current settings.
             Err(error) if error.class() != ErrorClass::NeedsOperator => None,
             next => next?,

@@ -476,8 +476,14 @@ impl Inner {
             && let Some(DiskImage::Served(image)) = Box::pin(self.find_image(node)).await?
         {
             let image = Box::pin(self.images_for(node.id).complete(image)).await?;
-            // Without a config drive: the dump of a whole disk can have a partition for it.
-            work.needed_bytes = Some(image.bytes());
+            // Only a system that the work would destroy is worth reading the image's partitions.
+            let has_drive = node.instance_info.summary_map().contains_key("configdrive");
+            let facts = match has_drive && node.holders().has_run {
+                true => Box::pin(self.images_for(node.id).facts(&image)).await.ok(),
+                false => None,
+            };
+            let with_drive = facts.and_then(|facts| facts.bytes_with_drive());
+            work.needed_bytes = with_drive.or(Some(image.bytes()));
         }
         Ok(work)
     }

@@ -28,6 +28,10 @@ const BASIC_DATA: Uuid = uuid!("ebd0a0a2-b9e5-4433-87c0-68b6b72699c7");
 
 /// The types in a master boot record that can be or contain a FAT file system, besides the ESP.
 const MBR_FAT: [u8; 10] = [0x01, 0x04, 0x05, 0x06, 0x0b, 0x0c, 0x0e, 0x0f, 0x85, 0xee];
+/// Extended partitions, and the entry that stands for a GUID partition table.
+const MBR_CONTAINERS: [u8; 4] = [0x05, 0x0f, 0x85, 0xee];
+/// Eight times the partition that the agent makes for a config drive.
+const DRIVE_PARTITION_BYTES_MAX: u64 = 512 << 20;
 const MBR_ESP: u8 = 0xef;
 
 /// Each architecture with the FAT name of its loader and the type of its root partition.
@@ -126,11 +130,18 @@ pub(super) fn examine(disk: ReadAt<'_>) -> Result<ImageFacts, &'static str> {
         let roots = ARCHITECTURES.iter().filter(|(.., root)| has(*root));
         facts.architecture = only(roots).map(|(name, ..)| (*name).into());
         has_fat = has(BASIC_DATA);
+        let used = partitions.iter().filter(|(kind, _)| !kind.is_nil());
+        let is_for_boot = |kind: &Uuid| [ESP, BIOS_BOOT].contains(kind);
+        facts.partitions_end =
+            end_without_drive(used.map(|(kind, bytes)| (is_for_boot(kind), bytes.clone())));
         let found = partitions.iter().filter(|(kind, _)| *kind == ESP);
         esps = found.map(|(_, bytes)| bytes.start).collect();
     } else {
         let entries = head.get(446..510).unwrap_or_default().chunks(16);
-        let entries = entries.filter_map(|entry| Some((*entry.get(4)?, number(entry, 8, 4)?)));
+        let entries = entries.filter_map(|entry| {
+            let (start, sectors) = (number(entry, 8, 4)?, number(entry, 12, 4)?);
+            Some((*entry.get(4)?, start * 512..(start + sectors) * 512))
+        });
         let partitions: Vec<_> = entries.filter(|(kind, _)| *kind != 0).collect();
         // The signature of a boot sector alone does not tell how the disk is divided. But a file
         // system that fills the disk begins with code.
@@ -140,7 +151,12 @@ pub(super) fn examine(disk: ReadAt<'_>) -> Result<ImageFacts, &'static str> {
         facts.boots_with_bios = Some(has_code);
         has_fat = partitions.iter().any(|(kind, _)| MBR_FAT.contains(kind));
         let found = partitions.iter().filter(|(kind, _)| *kind == MBR_ESP);
-        esps = found.map(|(_, start)| start * 512).collect();
+        esps = found.map(|(_, bytes)| bytes.start).collect();
+        // A container hides its partitions.
+        let is_plain = !(partitions.iter()).any(|(kind, _)| MBR_CONTAINERS.contains(kind));
+        let used = partitions.into_iter().filter(|_| is_plain);
+        facts.partitions_end =
+            end_without_drive(used.map(|(kind, bytes)| (kind == MBR_ESP, bytes)));
     }
     match esps[..] {
         // The firmware also finds a loader in the boot catalog of a CD.
@@ -149,6 +165,19 @@ pub(super) fn examine(disk: ReadAt<'_>) -> Result<ImageFacts, &'static str> {
         _ => {}
     }
     Ok(facts)
+}
+
+/// Returns where the last partition ends, unless one that is not for booting is so small that it
+/// may be for a config drive, as in the dump of a deployed disk.
+fn end_without_drive(partitions: impl Iterator<Item = (bool, Range<u64>)>) -> Option<u64> {
+    let mut end = None;
+    for (is_for_boot, bytes) in partitions {
+        if !is_for_boot && bytes.end.saturating_sub(bytes.start) <= DRIVE_PARTITION_BYTES_MAX {
+            return None;
+        }
+        end = end.max(Some(bytes.end));
+    }
+    end
 }
 
 /// Returns the sizes of a sector for which a disk has a GUID partition table.
@@ -272,6 +301,31 @@ mod tests {
     }
 
     #[test]
+    fn a_config_drive_needs_new_room_unless_a_partition_may_be_for_it() {
+        const GIB: u32 = 1 << 21;
+        for (entries, expected) in [
+            (
+                &[(0xef, 8, 8), (0x83, GIB, GIB)][..],
+                Some((2 << 30) + (64 << 20)),
+            ),
+            (&[(0x83, 8, GIB - 8)], Some(2 << 30)),
+            (&[(0x83, 8, GIB), (0x83, 2 * GIB - 8, 8)], Some(2 << 30)),
+            (&[(0x05, GIB, GIB)], Some(2 << 30)),
+        ] {
+            let mut head = vec![0; 512];
+            head[510..].copy_from_slice(b"\x55\xaa");
+            for (entry, (kind, start, sectors)) in head[446..].chunks_mut(16).zip(entries) {
+                entry[4] = *kind;
+                entry[8..12].copy_from_slice(&u32::to_le_bytes(*start));
+                entry[12..].copy_from_slice(&u32::to_le_bytes(*sectors));
+            }
+            let mut found = facts(&head).unwrap();
+            found.bytes = Some(2 << 30);
+            assert_eq!(found.bytes_with_drive(), expected, "{entries:?}");
+        }
+    }
+
+    #[test]
     fn a_signed_loader_is_found_and_a_bare_signature_boots_nothing() {
         let expected = ImageFacts {
             boots_with_uefi: Some(true),
@@ -281,8 +335,13 @@ mod tests {
             bytes: None,
             is_iso: false,
             has_signed_loader: Some(true),
+            partitions_end: None,
         };
-        assert_eq!(facts(&disk()), Ok(expected));
+        let found = facts(&disk()).map(|found| ImageFacts {
+            partitions_end: None,
+            ..found
+        });
+        assert_eq!(found, Ok(expected));
         let mut sector = disk()[..512].to_vec();
         let bare = facts(&sector).unwrap();
         assert_eq!(

@@ -539,6 +539,7 @@ async fn the_facts_of_a_disk_are_the_same_in_each_format() {
         let raw = if name == "iso" { name } else { "raw" };
         let disk = std::fs::metadata(rig.dir.path().join(raw)).unwrap();
         assert_eq!(facts.bytes.take(), Some(disk.len()), "{name}");
+        assert!(facts.partitions_end.take() <= Some(disk.len()), "{name}");
         Ok::<_, baton_provision::image::ImageError>(facts)
     };
     let uefi = |architecture: Option<&str>, sector_size| ImageFacts {
@@ -549,6 +550,7 @@ async fn the_facts_of_a_disk_are_the_same_in_each_format() {
         has_signed_loader: architecture.map(|_| false),
         bytes: None,
         is_iso: false,
+        partitions_end: None,
     };
     let without_esp = ImageFacts {
         boots_with_uefi: Some(false),

@@ -89,9 +89,20 @@ impl Power {
         needs.then(|| Action::relatives(targets, self.request, 0, view.context.settings))
     }
 
+    /// A machine that must be off gets no time for a shutdown, in which nothing else could repeat
+    /// its stop.
+    fn plan(self, view: NodeView<'_>, seen: Option<PowerState>) -> Result<Vec<Action>, Refused> {
+        let (request, timeout) = match self.request {
+            PowerRequest::SoftOff if view.context.must_be_off(view.node).stands() => {
+                (PowerRequest::Off, None)
+            }
+            request => (request, self.timeout),
+        };
+        plan::plan(view.node, request, timeout, seen, view.context.settings)
+    }
+
     fn actions(self, view: NodeView<'_>, seen: Option<PowerState>) -> Next {
-        let settings = view.context.settings;
-        match plan::plan(view.node, self.request, self.timeout, seen, settings) {
+        match self.plan(view, seen) {
             Ok(actions) => {
                 let relatives = self.switch_relatives(view);
                 Next::Run(relatives.into_iter().chain(actions).collect())
@@ -232,7 +243,7 @@ impl WorkKind for Power {
             limit += more;
         } else if let Some(seen) = seen
             && (self.request.is_reboot() || seen != Some(target))
-            && let Ok(actions) = plan::plan(view.node, self.request, self.timeout, seen, settings)
+            && let Ok(actions) = self.plan(view, seen)
             && let Some(Action::Send(command)) = actions.into_iter().next()
         {
             first = Some(command);

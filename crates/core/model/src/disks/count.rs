@@ -133,12 +133,13 @@ pub fn missing(node: &NodeRecord, known: &[Disk], inventory: &Value) -> Option<M
         |found: &&Disk| found.wwn.is_empty() || !known.iter().any(|disk| disk.wwn == found.wwn);
     let is_volume = |disk: &Disk| {
         let has_serial = |other: &&Disk| other.serial == disk.serial;
+        let volumes = known.iter().filter(has_serial).count();
+        // If all volumes of a controller are gone, a skipped one can have taken their place.
+        let is_rebuilt = lost.iter().filter(has_serial).count() == volumes;
+        let found = if is_rebuilt { &present } else { &unskipped };
         !disk.serial.is_empty()
-            && known.iter().filter(has_serial).count() > 1
-            && unskipped
-                .iter()
-                .filter(may_be_new)
-                .any(|found| has_serial(&found))
+            && volumes > 1
+            && found.iter().filter(may_be_new).any(|one| has_serial(&one))
     };
     // An entry that matches no disk can have been added for one that is gone.
     let is_unused =

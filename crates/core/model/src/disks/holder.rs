@@ -152,7 +152,11 @@ impl Holders {
         for one in &mut self.unerased {
             one.is_passed |= self.handover.is_some();
         }
-        self.former.clear();
+        // A cleaning has spared an array that an erasure between holders would take apart.
+        let is_beside_array = |(_, cause): &(Disk, Unerased)| *cause == Unerased::BesideArray;
+        if self.handover.is_some() || !erasure.unerased.iter().any(is_beside_array) {
+            self.former.clear();
+        }
         self.instance.take_if(|_| !self.has_run);
     }
 }

@@ -373,3 +373,13 @@ fn a_skipped_disk_that_is_gone_excuses_no_other() {
     assert_eq!(verdict(&node, &all[..2]), Some(false));
     assert_eq!(verdict(&node, &all[..1]), Some(true));
 }
+
+#[test]
+fn a_skipped_volume_can_have_replaced_all_volumes_of_its_controller() {
+    let volume = |letter, wwn| with(disk(letter, "V"), "wwn", wwn);
+    let (first, second, skipped) = (volume('a', "0x1"), volume('b', "0x2"), volume('c', "0x3"));
+    let mut node = node_with(&[first.clone(), second]);
+    node.properties = object(&json!({"skip_block_devices": [{"wwn": "0x3"}]}));
+    assert_eq!(verdict(&node, &[first, skipped.clone()]), Some(true));
+    assert_eq!(verdict(&node, &[skipped]), Some(false));
+}

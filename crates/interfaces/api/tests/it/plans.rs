@@ -129,6 +129,10 @@ async fn an_edit_that_erases_reaches_the_host_of_a_conductor_only_by_its_name() 
     let host = world.get("/v1/nodes/web-2").await.json();
     let port = json!({"node_uuid": host["uuid"], "address": mac});
     world.post("/v1/ports", port).await.expect(201);
+    let harmless = json!({"patch": [{"op": "add", "path": "/lessee", "value": null}]});
+    let body = json!({"select": "web-*", "edit": harmless});
+    let (_, lines) = post(&world, "edit", None, body).await;
+    assert!(lines.contains(r#""done":2"#), "{lines}");
     let edit = json!({"patch": [{"op": "add", "path": "/lessee", "value": "red"}]});
     for (select, lent) in [("web-*", "web-1"), ("web-2", "web-1 web-2")] {
         let body = json!({"select": select, "edit": edit});

@@ -288,3 +288,28 @@ async fn what_hangs_hides_no_wet_detector() {
         );
     }
 }
+
+#[tokio::test]
+async fn only_a_busy_resource_of_pending_settings_fails_the_read_of_the_bios() {
+    for status in [403, 404, 500, 503] {
+        let bmc = FakeBmc::new();
+        let system = bmc.state().system_path;
+        let settings = json!({"SettingsObject": link("/pending")});
+        let resources = json!({
+            system: {"PowerState": "Off", "Bios": link("/bios")},
+            "/bios": {"Attributes": {"Turbo": "On"}, "@Redfish.Settings": settings},
+        });
+        let server = Server::plain(move |seen| match resources.get(&seen.path) {
+            Some(resource) => json_response(resource),
+            None if seen.path == "/pending" => http_response(status, &[], "{}"),
+            None => bmc.respond(seen),
+        })
+        .await;
+        let target = target(&server.origin, json!({}));
+        match client().call_once(&target, Call::ReadFirmware).await {
+            Err(BmcError::Busy { .. }) if status == 503 => {}
+            Ok(CallResponse::Firmware(found)) if status != 503 => assert!(found.bios.is_some()),
+            other => panic!("{status}: {other:?}"),
+        }
+    }
+}

@@ -138,6 +138,7 @@ mod tests {
             has_signed_loader: Some(false),
             bytes: None,
             is_iso: false,
+            partitions_end: None,
         };
         for (mode, inventory, expected) in [
             (None, json!({}), ""),

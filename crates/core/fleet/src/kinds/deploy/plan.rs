@@ -128,7 +128,10 @@ impl Plan {
             let is_needed = has_system || !node.holders().is_empty();
             return Map::from_iter(is_needed.then(|| (NEXT_IMAGE.to_owned(), false.into())));
         }
-        Map::from_iter([(NEXT_IMAGE.to_owned(), wanted.facts.bytes.into())])
+        Map::from_iter([(
+            NEXT_IMAGE.to_owned(),
+            wanted.facts.bytes_with_drive().into(),
+        )])
     }
 
     /// Returns why the machine is not deployed.

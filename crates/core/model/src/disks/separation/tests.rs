@@ -239,6 +239,17 @@ fn a_disk_with_room_beside_an_array_that_stays_is_reported() {
             &mut found,
             &format!("KNAME=\"B\" SIZE=\"9000000000\"\n{member}"),
         );
+        let mut cleaned = released("");
+        let agent = AgentErasure {
+            inventory: Json::from_map(found.as_object().unwrap()),
+            ..AgentErasure::default()
+        };
+        let (record, _) = ErasureRecord::of(&cleaned, &agent, false);
+        change(&mut cleaned, |node| node.store_erasure(record, WallMs(1)));
+        lend(&mut cleaned, "blue");
+        let foreign = Deployment.foreign_data(&cleaned, Separation::On);
+        assert_eq!(foreign.is_some(), is_reported);
+
         erase(&mut node, &found);
         assert_eq!(node.holders().has_passed_disk(), is_reported);
     }

@@ -7,13 +7,13 @@ use crate::admin::caller::Caller;
 use baton_admin_types::BulkRequest;
 use baton_fleet::backend::Backend as _;
 use baton_fleet::bulk::Operation;
+use baton_fleet::erased_by_patch;
 use baton_fleet::kinds::deploy::ConductorHosts;
 use baton_fleet::kinds::selector_names;
 use baton_model::boot_report::has_port;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::NodeId;
 use baton_model::machine::{Call, CallResponse};
-use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::state::ClusterState;
 use std::sync::Arc;
@@ -51,17 +51,12 @@ pub(super) fn spare_in_edit(
     nodes: &[Arc<NodeRecord>],
     operation: &mut Operation<NodeId>,
 ) {
-    let mut patch = request.edit.iter().flat_map(|edit| &edit.patch);
-    if !patch.any(|change| change["path"] == "/owner" || change["path"] == "/lessee") {
+    let Some(edit) = &request.edit else {
         return;
-    }
+    };
     let conductors = ConductorHosts::of(&caller.admin.ports.cluster.report());
-    let provided = caller.provided();
-    let provided = provided.without_runbook().unwrap_or(provided);
     let is_edited = |node: &&Arc<NodeRecord>| {
-        let may_be_erased = node.provision_state == ProvisionState::Available
-            && !node.holders().former.is_empty()
-            && provided.separates(node)
+        let may_be_erased = erased_by_patch(node, &edit.patch, caller.provided()).is_some()
             && !selector_names(&request.select, node);
         let conductor = may_be_erased
             .then(|| conductors.on(records, node))
