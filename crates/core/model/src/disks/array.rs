@@ -2,6 +2,7 @@
 
 use super::count::{arrays, disks};
 use super::lsblk::members;
+use super::node::{is_skipped, skip_hints};
 use super::record::Disk;
 use super::software_raid::{has_software_raid, may_name, named_members};
 use crate::node::record::NodeRecord;
@@ -32,7 +33,12 @@ pub(super) fn arrays_on<'a>(
     let like_system = |array: &&Value| Some(Disk::of(array).size) == node.system_array_bytes();
     let systems = Vec::from_iter(arrays(inventory).filter(like_system));
     let configured = named_members(&node.raid_config);
-    let is_configured = |disk: &&Value| configured.iter().any(|member| may_name(member, disk));
+    // A user can have put another array on these disks, and named one to keep it.
+    let skipped = skip_hints(node);
+    let is_configured = |disk: &&Value| {
+        configured.iter().any(|member| may_name(member, disk))
+            && is_skipped(&skipped, disk) != Some(true)
+    };
     let has_new_array = has_software_raid(&node.raid_config) && systems.is_empty();
     let is_kept = |array: &&Value| match members(inventory, array) {
         Some(members) => {

@@ -156,6 +156,24 @@ KNAME="sde" RO="1""#;
     }
 
     #[test]
+    fn an_array_of_raid_config_is_kept_only_with_a_skipped_disk() {
+        let inventory = inventory(LSBLK);
+        let disks = Vec::from_iter(disks(&inventory));
+        let members = json!([{"name": "/dev/sda"}, {"name": "/dev/sdb"}]);
+        let config =
+            json!({"logical_disks": [{"controller": "software", "physical_disks": members}]});
+        for (skipped, expected) in [(json!([]), ""), (json!([{"name": "/dev/sdb"}]), "md0")] {
+            let properties = json!({"skip_block_devices": skipped});
+            let node = NodeRecord {
+                raid_config: Json::parse(&config.to_string()).unwrap(),
+                properties: Json::parse(&properties.to_string()).unwrap(),
+                ..NodeRecord::default()
+            };
+            assert_eq!(names(arrays_on(&node, &inventory, &disks[1..2])), expected);
+        }
+    }
+
+    #[test]
     fn raid_is_deleted_beside_skipped_disks_only_if_these_have_no_member() {
         for (hint, lsblk, expected) in [
             (json!({"name": "/dev/sde"}), LSBLK, true),

@@ -348,13 +348,13 @@ fn a_software_raid_gets_no_kept_member() {
 
 #[test]
 fn the_agent_gets_a_disk_beside_a_kept_lun_although_a_skipped_one_is_uncertain() {
-    // The serial number `A` can be another form of `A1`.
+    // `MODEL_A` can be another form of the serial number `A`.
     for (today, expected) in [
         ("sda:LUN:5 sdb:A:7 sdc:B:9", "sdc"),
         ("sda:LUN:5 sdb:A:7", "remote"),
     ] {
         let mut node = booted(&json!({}), Instances::Never, today);
-        node.properties = to_json(&json!({"skip_block_devices": [{"serial": "A1"}]}));
+        node.properties = to_json(&json!({"skip_block_devices": [{"serial": "MODEL_A"}]}));
         assert_eq!(outcome(&node, work(Target::Usual), today, ""), expected);
     }
 }

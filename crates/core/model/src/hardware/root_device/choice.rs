@@ -166,11 +166,14 @@ fn matches_one(disk: &Value, key: &str, expression: &str) -> Option<bool> {
     // At a deployment, the agent also compares the forms of udev: a serial number with the model
     // before it or made from the WWN, and a WWN without its extension.
     let known = ["serial", "wwn"].map(|key| disk[key].as_str().unwrap_or_default().to_lowercase());
-    let known = known.iter().map(|text| text.trim_start_matches("0x"));
+    let [serial, wwn] = known.each_ref().map(|text| text.trim_start_matches("0x"));
     let is_other_form = |value: &String| {
         let short = value.trim_start_matches("0x");
         let is_part = |own: &str| value.contains(own) || key == "wwn" && own.starts_with(short);
-        known.clone().any(|own| !own.is_empty() && is_part(own))
+        // `disk10` is no form of `disk1`.
+        let mut rests = value.split(serial).skip(1);
+        let is_word = key == "wwn" || rests.any(|rest| !rest.starts_with(char::is_alphanumeric));
+        !serial.is_empty() && is_part(serial) && is_word || !wwn.is_empty() && is_part(wwn)
     };
     match is_match && disk[key].is_string() && !own.is_empty() {
         true => Some(true),
@@ -207,6 +210,19 @@ fn quoted(text: &str) -> String {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn a_longer_serial_number_is_no_form_of_a_shorter_one() {
+        let disk = serde_json::json!({"serial": "disk1"});
+        for (hint, expected) in [
+            ("disk10", Some(false)),
+            ("QEMU_HARDDISK_disk1", None),
+            ("Vendor_Stick_disk1-0:0", None),
+        ] {
+            let hints = Hints::from_iter([("serial".to_owned(), hint.into())]);
+            assert_eq!(matches(&disk, &hints), expected, "{hint}");
+        }
+    }
 
     #[test]
     fn a_device_becomes_a_hint_that_can_match_or_is_called_impossible() {
