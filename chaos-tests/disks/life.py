@@ -361,6 +361,7 @@ class Life:
             self.storage.remove(volume)
         self.note(f"the controller merges {labels(volumes)}")
         merged = self.attach(self.new_disk("sas", sum(one.size for one in volumes) // GIB))
+        self.judge.replacements.add(merged)
         merged.traces = [(data, merged) for one in volumes for data, _ in one.traces]
         await self.close_case()
 

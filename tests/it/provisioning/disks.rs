@@ -10,8 +10,10 @@ fn search(arguments: &[&str]) {
 #[test]
 #[ignore = "needs root"]
 fn no_life_of_a_machine_loses_or_leaks_data() {
-    // Fewer lives at a time leave the other tests their share of the cores.
-    search(&["1-120", "--at-once", "12"]);
+    // Each of the single seeds has found a fault. Fewer lives at a time leave the other tests their
+    // share of the cores.
+    let arguments = "1-120 821250 840812 841251 850224 851201 --at-once 12";
+    search(&Vec::from_iter(arguments.split(' ')));
 }
 
 mod nightly {

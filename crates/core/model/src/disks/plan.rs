@@ -259,7 +259,10 @@ fn choice_of_agent<'a>(
         return (Choice::Unknown, None);
     };
     let hints = hints(node);
-    let skipped = [skip_hints(node), array_hints(node, inventory)].concat();
+    let of_arrays = array_hints(node, inventory);
+    // An older agent reads the node again before it writes, and so forgets baton's own entries.
+    let may_take_array = !of_arrays.is_empty();
+    let skipped = [skip_hints(node), of_arrays].concat();
     let mut skipped = Vec::from_iter(skipped.into_iter().map(Value::Object));
     let remote = match choose(disks, hints.as_ref(), &skipped.clone().into()) {
         Choice::Disk(disk) if is_kept(node, disk) => Some(Stop::Remote(Disk::of(disk))),
@@ -280,7 +283,7 @@ fn choice_of_agent<'a>(
         }
         (Choice::Disk(disk), _) => too_small(disk, work),
         // The agent fails by itself, unless a site's hardware manager has other rules.
-        (Choice::NoDisk, _) => work.erases_first.then_some(Stop::NoDisk),
+        (Choice::NoDisk, _) => (work.erases_first || may_take_array).then_some(Stop::NoDisk),
     };
     (choice, stop)
 }

@@ -206,15 +206,33 @@ fn with_replacements(
     Some(wanted)
 }
 
+/// Gives each member with `by_path` the link that the agent reports today. udev makes two links for
+/// a virtio or an ATA disk, and the agent takes either one at each boot.
+fn with_present_links(mut volumes: Vec<Value>, today: &[&Value]) -> Vec<Value> {
+    let slot = |entry: &Value| {
+        let link = entry["by_path"]
+            .as_str()?
+            .replacen("/virtio-pci-", "/pci-", 1);
+        let port = link.strip_suffix(".0").filter(|_| link.contains("-ata-"));
+        Some(port.unwrap_or(&link).to_owned())
+    };
+    let lists = volumes.iter_mut();
+    let lists = lists.filter_map(|one| one.get_mut("physical_disks")?.as_array_mut());
+    for member in lists.flatten().filter(|member| slot(member).is_some()) {
+        if let Some(disk) = today.iter().find(|disk| slot(disk) == slot(member)) {
+            member["by_path"] = disk["by_path"].clone();
+        }
+    }
+    volumes
+}
+
 /// Returns the software volumes of `raid_config` as an agent with this `inventory` can create them
 /// again: on their own members, or on their replacements. A corrected `target_raid_config` names a
 /// replacement. Returns `None` if there are no such volumes, or if a member is unknown or gone.
 #[must_use]
 pub fn software_raid(node: &NodeRecord, inventory: &Value) -> Option<Vec<Value>> {
-    let (recorded, today) = (
-        software_volumes(&node.raid_config),
-        Vec::from_iter(disks(inventory)),
-    );
+    let today = Vec::from_iter(disks(inventory));
+    let recorded = with_present_links(software_volumes(&node.raid_config), &today);
     let is_identified = |all: &[Value]| !all.is_empty() && all.iter().all(has_identified_members);
     if recorded.is_empty() || !inventory["disks"].is_array() {
         return Some(recorded).filter(|all| is_identified(all));
@@ -278,6 +296,32 @@ mod tests {
         let disks = counted(&node, &inventory(known));
         node.edit_disks(|record| record.known = disks);
         software_raid(&node, today).map(|all| with_software_raid(recorded, &all))
+    }
+
+    #[test]
+    fn a_member_is_found_by_either_link_of_its_slot() {
+        let link = |name: &str| json!({"by_path": format!("/dev/disk/by-path/{name}")});
+        for (recorded, today, is_found) in [
+            ("pci-0000:00:02.0", "virtio-pci-0000:00:02.0", true),
+            ("virtio-pci-0000:00:02.0", "pci-0000:00:02.0", true),
+            ("pci-0000:00:17.0-ata-1.0", "pci-0000:00:17.0-ata-1", true),
+            ("pci-0000:00:02.0", "virtio-pci-0000:00:03.0", false),
+        ] {
+            let second = json!({"serial": "B"});
+            let volume =
+                json!({"controller": "software", "physical_disks": [link(recorded), second]});
+            let node = NodeRecord {
+                raid_config: with_software_raid(&Json::EMPTY, &[volume]),
+                ..NodeRecord::default()
+            };
+            let disks = [
+                json!({"name": "/dev/vda", "by_path": link(today)["by_path"]}),
+                json!({"name": "/dev/vdb", "by_path": link("other")["by_path"], "serial": "B"}),
+            ];
+            let found = software_raid(&node, &json!({"disks": disks}));
+            let first = found.map(|all| members(&all[0])[0].clone());
+            assert_eq!(first, is_found.then(|| link(today)), "{recorded}");
+        }
     }
 
     #[test]
