@@ -2,6 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+/// The agent adds a partition of this size for the config drive (`partition_utils.py`).
+pub const CONFIG_DRIVE_BYTES: u64 = 64 << 20;
+
 /// What the partition table and the boot loaders of a disk image show. `None` means unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImageFacts {
@@ -32,7 +35,7 @@ impl ImageFacts {
     /// Returns the size that a disk certainly needs for the image and a config drive.
     #[must_use]
     pub fn bytes_with_drive(&self) -> Option<u64> {
-        let with_drive = |end: u64| end.saturating_add(crate::disks::CONFIG_DRIVE_BYTES);
+        let with_drive = |end: u64| end.saturating_add(CONFIG_DRIVE_BYTES);
         Some(self.bytes?.max(self.partitions_end.map_or(0, with_drive)))
     }
 }

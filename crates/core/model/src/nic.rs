@@ -134,7 +134,7 @@ fn is_pxe_enabled(port: &Object) -> bool {
     port.fields().get("pxe_enabled") != Some(&Value::Bool(false))
 }
 
-/// Returns the port that most likely reaches the network, by the records and the stored `inventory`.
+/// Returns the port that most likely reaches the network, by the records and an `inventory`.
 #[must_use]
 pub fn likely(state: &ClusterState, node: &NodeRecord, inventory: &Value) -> Option<String> {
     let booted = booted_from(inventory);

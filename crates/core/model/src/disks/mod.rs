@@ -23,9 +23,7 @@ mod tests;
 pub use count::{Attachment, Missing, arrays, counted, missing};
 pub use effect::Effect;
 pub use lsblk::{add_lsblk, has_lsblk};
-pub use plan::{
-    CONFIG_DRIVE_BYTES, DiskPlan, NEXT_IMAGE, ROOT_VOLUME, SAME_DISK, Stop, Target, Work,
-};
+pub use plan::{DiskPlan, NEXT_IMAGE, ROOT_VOLUME, SAME_DISK, Stop, Target, Work};
 pub use record::{AgentErasure, Disk, DiskRecord, ERASE_STEP, ErasureRecord, Fate, SystemDisk};
 pub use record::{Handover, Holder, Holders, Instances, KeepReason, RemoteDisk};
 pub use record::{Unerased, UnerasedDisk};

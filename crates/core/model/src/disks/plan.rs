@@ -30,9 +30,6 @@ pub const ROOT_VOLUME: &str = "baton_root_volume";
 /// [`Work::needed_bytes`], or `false` if the disks are not compared with the image.
 pub const NEXT_IMAGE: &str = "baton_next_image";
 
-/// The agent adds a partition of this size for the config drive (`partition_utils.py`).
-pub const CONFIG_DRIVE_BYTES: u64 = 64 << 20;
-
 /// The steps that install a system.
 const INSTALLING: [&str; 2] = ["deploy.write_image", "deploy.execute_bootc_install"];
 

@@ -3,10 +3,9 @@
 use super::finding::Finding;
 use super::hints::{hints_name_array, hints_of, hints_of_instance, without_ended_instance};
 use super::raid::has_software_root;
-use baton_model::disks::{
-    CONFIG_DRIVE_BYTES, DiskPlan, NoSystemDisk, Stop, SystemDisk, Target, Work, volumes,
-};
+use baton_model::disks::{DiskPlan, NoSystemDisk, Stop, SystemDisk, Target, Work, volumes};
 use baton_model::hardware::root_device::choice::{Choice, Hints, choose, impossible};
+use baton_model::image_facts::CONFIG_DRIVE_BYTES;
 use baton_model::node::record::NodeRecord;
 use baton_model::text::one_line;
 use serde_json::{Value, json};
