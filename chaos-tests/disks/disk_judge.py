@@ -73,6 +73,8 @@ class Judge:
         # The root mirror that a request has created, and how many members it should have.
         self.mirror: Array | None = None
         self.mirror_width = 0
+        # The disks on which it was created. One that has died can come back.
+        self.mirror_disks: set[Disk] = set()
         # Whether the user's own request has had the agent mark that mirror as the root volume.
         self.marks_root = False
         self.before: dict[Data, Volume] = {}
@@ -123,6 +125,7 @@ class Judge:
         if self.mirror and self.mirror not in self.arrays_before:
             self.marks_root = work.creates_raid or (work.erases and not self.hinted)
             self.mirror_width, self.replacements = len(self.mirror.members), self.replacements - self.mirror.disks()
+            self.mirror_disks = self.mirror.disks()
 
     def is_present(self, volume: Volume | None) -> bool:
         return volume in self.storage.disks or volume in self.arrays_before
@@ -219,7 +222,8 @@ class Judge:
             return
         if now:
             own, width = self.mirror.disks(), len(now.members)
-            allowed = own if len(own) == self.mirror_width else own | self.replacements | set(self.target)
+            others = self.mirror_disks | self.replacements | set(self.target)
+            allowed = own if len(own) == self.mirror_width else own | others
             if width > self.mirror_width or not now.disks() <= allowed:
                 self.violate("kept: the root mirror has returned on other disks", f"{self.mirror.label}, {now.label}")
         elif not work.erases and not (work.may_hand_over and len(self.mirror.members) < self.mirror_width):

@@ -7,11 +7,11 @@ use super::node::{hints, is_skipped, skip_hints};
 use super::record::Disk;
 use super::remote::{is_kept, kept_hints};
 use super::root_volume::{NoRootVolume, find_new_root_volume, find_root_volume};
-use super::skipped::array_hints;
+use super::skipped::added_hints;
 use super::software_raid::{is_software, may_name, volumes};
 use super::system::{NAME_A_DISK, NoSystemDisk, find_system_disk, rebuild_disk};
 use crate::hardware::DeployInterface;
-use crate::hardware::root_device::choice::{Choice, Hints, choose, matches};
+use crate::hardware::root_device::choice::{Choice, Hints, choose, has_other_link, matches};
 use crate::machine::{DISK_BYTES_MIN, Flow};
 use crate::node::record::NodeRecord;
 use crate::node::steps::{IN_BAND, Progress, name};
@@ -179,7 +179,7 @@ impl<'a> DiskPlan<'a> {
     /// the inventory of the last inspection; only [`Target::SystemDisk`] needs it.
     #[must_use]
     pub fn new(node: &NodeRecord, work: Work, inventory: &'a Value, inspected: &Value) -> Self {
-        let skipped = [kept_hints(node, inventory), array_hints(node, inventory)].concat();
+        let skipped = [kept_hints(node, inventory), added_hints(node, inventory)].concat();
         let (image, names_image_disk, stop) = match known_disk(node, work, inventory, inspected) {
             Ok(Some(disk)) => (Choice::Disk(disk), true, too_small(disk, work)),
             Ok(None) if work.target == Target::Nothing => (Choice::Unknown, false, None),
@@ -190,7 +190,11 @@ impl<'a> DiskPlan<'a> {
                     (Choice::Unknown, None) if must_name => certain_choice(node, work, inventory),
                     chosen => chosen,
                 };
-                (image, !skipped.is_empty(), stop)
+                let misses_disk = match (image, hints(node)) {
+                    (Choice::Disk(disk), Some(hints)) => has_other_link(disk, &hints),
+                    _ => false,
+                };
+                (image, misses_disk || !skipped.is_empty(), stop)
             }
             Err(stop) => (Choice::NoDisk, false, Some(stop)),
         };
@@ -256,10 +260,10 @@ fn choice_of_agent<'a>(
         return (Choice::Unknown, None);
     };
     let hints = hints(node);
-    let of_arrays = array_hints(node, inventory);
+    let added = added_hints(node, inventory);
     // An older agent reads the node again before it writes, and so forgets baton's own entries.
-    let may_take_array = !of_arrays.is_empty();
-    let skipped = [skip_hints(node), of_arrays].concat();
+    let may_take_skipped = !added.is_empty();
+    let skipped = [skip_hints(node), added].concat();
     let mut skipped = Vec::from_iter(skipped.into_iter().map(Value::Object));
     let remote = match choose(disks, hints.as_ref(), &skipped.clone().into()) {
         Choice::Disk(disk) if is_kept(node, disk) => Some(Stop::Remote(Disk::of(disk))),
@@ -280,7 +284,7 @@ fn choice_of_agent<'a>(
         }
         (Choice::Disk(disk), _) => too_small(disk, work),
         // The agent fails by itself, unless a site's hardware manager has other rules.
-        (Choice::NoDisk, _) => (work.erases_first || may_take_array).then_some(Stop::NoDisk),
+        (Choice::NoDisk, _) => (work.erases_first || may_take_skipped).then_some(Stop::NoDisk),
     };
     (choice, stop)
 }
@@ -292,7 +296,7 @@ fn certain_choice<'a>(
     work: Work,
     inventory: &'a Value,
 ) -> (Choice<'a>, Option<Stop>) {
-    let skipped = [skip_hints(node), array_hints(node, inventory)].concat();
+    let skipped = [skip_hints(node), added_hints(node, inventory)].concat();
     let size = |disk: &&Value| disk["size"].as_u64();
     let large = || entries(inventory).filter(|disk| size(disk) >= Some(DISK_BYTES_MIN));
     let is_free = |disk: &&Value| !is_kept(node, disk) && is_skipped(&skipped, disk) == Some(false);

@@ -128,7 +128,7 @@ impl<'a> RemoteDisks<'a> {
             let has = |text: &str| !text.is_empty() && body.text().contains(text);
             let mut own = self.disks.iter().map(|one| &one.disk);
             if own.any(|own| has(&own.wwn) || has(&own.disk.serial)) {
-                let inventory = body.to_map().remove("inventory").unwrap_or_default();
+                let inventory = stored_inventory(state, other.id).unwrap_or_default();
                 remote(&inventory).for_each(|entry| self.mark(other, &SystemDisk::of(entry)));
             }
         }

@@ -5,7 +5,7 @@ use super::count::{arrays, disks};
 use super::lsblk::BlockDevice;
 use super::node::{any_of, is_skipped, skip_hints};
 use super::record::Disk;
-use crate::hardware::root_device::choice::{Hints, matches};
+use crate::hardware::root_device::choice::{Hints, has_other_link, matches};
 use crate::machine::Volume;
 use crate::node::record::NodeRecord;
 use serde_json::{Value, json};
@@ -44,10 +44,14 @@ pub fn skips_no_raid(node: &NodeRecord, inventory: &Value) -> bool {
             && disks(inventory).all(|disk| is_given_up(disk) || is_no_member(disk))
 }
 
-/// Returns entries for `skip_block_devices` that match [`skipped_arrays`] and their partitions.
-pub(super) fn array_hints(node: &NodeRecord, inventory: &Value) -> Vec<Hints> {
+/// Returns entries for `skip_block_devices` that match what the agent would not skip by itself:
+/// [`skipped_arrays`] with their partitions, and a disk that is named by its other link.
+pub(super) fn added_hints(node: &NodeRecord, inventory: &Value) -> Vec<Hints> {
     let names = skipped_arrays(node, inventory).into_iter().map(Disk::of);
     let names = names.flat_map(|array| [array.name.to_string(), format!("<in> {}p", array.name)]);
+    let own = skip_hints(node);
+    let missed = disks(inventory).filter(|disk| own.iter().any(|one| has_other_link(disk, one)));
+    let names = names.chain(missed.map(|disk| Disk::of(disk).name.into()));
     Vec::from_iter(names.map(|name| Hints::from_iter([("name".to_owned(), name.into())])))
 }
 
@@ -149,7 +153,7 @@ mod tests {
             let disks = sizes.map(|(name, mib): (_, u64)| {
                 json!({"name": format!("/dev/{name}"), "serial": name, "size": mib << 20})
             });
-            let hints = array_hints(&node, &json!({"disks": disks}));
+            let hints = added_hints(&node, &json!({"disks": disks}));
             assert_eq!(
                 is_skipped(&hints, &disks[4]),
                 Some(is_kept),

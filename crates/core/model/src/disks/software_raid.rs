@@ -4,9 +4,12 @@
 //! disks of that boot. So baton adds the members before it stores `raid_config`.
 
 use super::count::{arrays, disks, entries, is_known, own};
+use super::lsblk;
 use super::node::{is_skipped, skip_hints};
 use super::record::Disk;
-use crate::hardware::root_device::choice::{Choice, choose, hints_in, matches, names_one_disk};
+use crate::hardware::root_device::choice::{
+    Choice, choose, hints_in, matches, names_one_disk, slot,
+};
 use crate::json::Json;
 use crate::node::record::NodeRecord;
 use serde_json::{Value, json};
@@ -162,8 +165,18 @@ fn with_known_members(node: &NodeRecord, wanted: &[Value], today: &[&Value]) -> 
     wanted.iter().map(identified).collect()
 }
 
-/// Puts a new disk in the place of each member that is gone: the nearest in size that is large
-/// enough. Returns `None` if there are too few.
+/// Returns the disks of the running arrays that have one of the `named` members, or the system.
+fn joined_disks<'a>(node: &NodeRecord, named: &[Value], inventory: &'a Value) -> Vec<&'a Value> {
+    let is_named = |disk: &&Value| named.iter().any(|member| names(member, disk));
+    let of_array = |array: &Value| {
+        let has_system = node.system_array_bytes() == Some(Disk::of(array).size);
+        lsblk::members(inventory, array).filter(|all| has_system || all.iter().any(is_named))
+    };
+    arrays(inventory).filter_map(of_array).flatten().collect()
+}
+
+/// Puts another disk in the place of each member that is gone: one that has joined the array, else
+/// the new one that is nearest in size and large enough. Returns `None` if there are too few.
 fn with_replacements(
     node: &NodeRecord,
     mut wanted: Vec<Value>,
@@ -175,9 +188,9 @@ fn with_replacements(
         skip_hints(node),
     );
     let named = Vec::from_iter(wanted.iter().flat_map(members).cloned());
+    let joined = joined_disks(node, &named, inventory);
     let is_spare = |entry: &&Value| {
-        !known.is_empty()
-            && !is_known(node, entry)
+        (joined.contains(entry) || !known.is_empty() && !is_known(node, entry))
             && !named.iter().any(|member| may_name(member, entry))
             && is_skipped(&skipped, entry) == Some(false)
     };
@@ -191,11 +204,16 @@ fn with_replacements(
         let is_peer = |entry: &&&Value| members(volume).iter().any(|one| may_name(one, entry));
         let peers = today.iter().filter(is_peer).map(|one| Disk::of(one).size);
         let former = known.iter().find(|one| member["serial"] == *one.serial);
-        let size = former.map(|one| one.size).or(peers.min())?;
-        // Disks of one nominal size differ by a few percent.
-        let sizes = spares.iter().map(|one| Disk::of(one).size).enumerate();
-        let sizes = sizes.filter(|(_, spare)| *spare >= size - size / 10);
-        let (nearest, _) = sizes.min_by_key(|(_, spare)| spare.abs_diff(size))?;
+        let size = former.map(|one| one.size).or(peers.min());
+        let distance = |spare: &Value| match joined.contains(&spare) {
+            true => Some(None),
+            // Disks of one nominal size differ by a few percent.
+            false => size
+                .filter(|size| Disk::of(spare).size >= size - size / 10)
+                .map(|size| Some(Disk::of(spare).size.abs_diff(size))),
+        };
+        let distances = spares.iter().enumerate();
+        let (_, nearest) = (distances.filter_map(|(at, one)| Some((distance(one)?, at)))).min()?;
         let spare = identify(spares.remove(nearest), &today);
         let lists = wanted.iter_mut();
         let lists = lists.filter_map(|one| one.get_mut("physical_disks")?.as_array_mut());
@@ -206,16 +224,9 @@ fn with_replacements(
     Some(wanted)
 }
 
-/// Gives each member with `by_path` the link that the agent reports today. udev makes two links for
-/// a virtio or an ATA disk, and the agent takes either one at each boot.
+/// Gives each member with `by_path` the link of its slot that the agent reports today.
 fn with_present_links(mut volumes: Vec<Value>, today: &[&Value]) -> Vec<Value> {
-    let slot = |entry: &Value| {
-        let link = entry["by_path"]
-            .as_str()?
-            .replacen("/virtio-pci-", "/pci-", 1);
-        let port = link.strip_suffix(".0").filter(|_| link.contains("-ata-"));
-        Some(port.unwrap_or(&link).to_owned())
-    };
+    let slot = |entry: &Value| entry["by_path"].as_str().map(slot);
     let lists = volumes.iter_mut();
     let lists = lists.filter_map(|one| one.get_mut("physical_disks")?.as_array_mut());
     for member in lists.flatten().filter(|member| slot(member).is_some()) {
@@ -359,6 +370,21 @@ mod tests {
         remote["disks"][1]["tran"] = "fc".into();
         for today in [remote, Value::Null] {
             assert_eq!(again(&mirror("AB"), "", "AC", &today), Some(mirror("AB")));
+        }
+    }
+
+    #[test]
+    fn a_disk_that_has_joined_the_mirror_replaces_its_lost_member() {
+        // `baton lift erasure` forgets the known disks, so that no disk is new.
+        for (known, today) in [("", "ANM"), ("ANM", "ANM"), ("AB", "ANM"), ("AB", "ANL")] {
+            let mut today = inventory(today);
+            let third = today["disks"][2]["serial"].as_str().unwrap().to_owned();
+            let disks = today["disks"].as_array_mut().unwrap();
+            disks.push(json!({"name": "/dev/md127", "size": 199}));
+            let lines = ["sda", "sdc"].map(|disk| format!(r#"KNAME="md127" PKNAME="{disk}""#));
+            lsblk::add_lsblk(&mut today, &lines.join("\n"));
+            let made = again(&mirror("AB"), "", known, &today);
+            assert_eq!(made, Some(mirror(&format!("A{third}"))), "{known} {third}");
         }
     }
 

@@ -358,3 +358,33 @@ fn the_agent_gets_a_disk_beside_a_kept_lun_although_a_skipped_one_is_uncertain()
         assert_eq!(outcome(&node, work(Target::Usual), today, ""), expected);
     }
 }
+
+#[test]
+fn a_hint_names_a_disk_by_either_link_of_its_slot() {
+    let link = |name: &str| format!("/dev/disk/by-path/{name}");
+    for (written, reported) in [
+        ("pci-0000:00:17.0-ata-2", "pci-0000:00:17.0-ata-2.0"),
+        ("pci-0000:00:17.0-ata-2.0", "pci-0000:00:17.0-ata-2"),
+        ("virtio-pci-0000:00:05.0", "pci-0000:00:05.0"),
+    ] {
+        let (hint, mut today) = (
+            json!({"by_path": link(written)}),
+            inventory("sda:A:500 sdb:B:100"),
+        );
+        today["disks"][0]["by_path"] = link("pci-0000:00:17.0-ata-2.1").into();
+        for (reported, is_missed) in [(reported, true), (written, false)] {
+            today["disks"][1]["by_path"] = link(reported).into();
+            let plan = |node| DiskPlan::new(&node, work(Target::Usual), &today, &Value::Null);
+            let hinted = plan(node(1, &hint));
+            assert_eq!(hinted.image, Choice::Disk(&today["disks"][1]));
+            assert_eq!(hinted.names_image_disk, is_missed, "{reported}");
+
+            let mut skipping = node(1, &Value::Null);
+            skipping.properties = to_json(&json!({"skip_block_devices": [hint]}));
+            let skipping = plan(skipping);
+            assert_eq!(skipping.image, Choice::Disk(&today["disks"][0]));
+            let added = json!(is_missed.then(|| json!({"name": "/dev/sdb"})).as_slice());
+            assert_eq!(json!(skipping.skipped), added, "{reported}");
+        }
+    }
+}

@@ -156,6 +156,7 @@ fn matches_one(disk: &Value, key: &str, expression: &str) -> Option<bool> {
     let own = quoted(&lower(&disk[key]));
     let is_equality = matches!(operator, "" | "s==" | "<or>");
     let is_match = match operator {
+        _ if is_equality && key == "by_path" => values.iter().any(|one| slot(one) == slot(&own)),
         _ if is_equality => values.contains(&own),
         "<in>" => own.contains(&values[0]),
         _ => holds(operator.strip_prefix('s')?, own.cmp(&values[0]))?,
@@ -179,6 +180,24 @@ fn matches_one(disk: &Value, key: &str, expression: &str) -> Option<bool> {
         true => Some(true),
         false => (is_equality && !values.iter().any(is_other_form)).then_some(false),
     }
+}
+
+/// Returns what the two links that udev makes for a virtio or an ATA disk have in common. The agent
+/// reports either one at each boot, and matches hints only with that one.
+pub(crate) fn slot(link: &str) -> String {
+    let link = link.replacen("/virtio-pci-", "/pci-", 1);
+    let port = link.strip_suffix(".0").filter(|_| link.contains("-ata-"));
+    port.unwrap_or(&link).to_owned()
+}
+
+/// Whether the hints match a disk, but the agent would miss it, because it reports the other link
+/// of the disk's slot.
+pub(crate) fn has_other_link(disk: &Value, hints: &Hints) -> bool {
+    hints.get("by_path").is_some_and(|hint| {
+        let link = lower(&disk["by_path"]);
+        let is_literal = lower(hint).split_whitespace().any(|word| word == link);
+        !is_literal && lower(hint).contains(BY_PATH) && matches(disk, hints) == Some(true)
+    })
 }
 
 fn holds(operator: &str, order: Ordering) -> Option<bool> {
