@@ -6,7 +6,9 @@ use super::count::{arrays, entries};
 use super::node::{hints, is_skipped, skip_hints};
 use super::record::Disk;
 use super::remote::{is_kept, kept_hints};
-use super::root_volume::{NoRootVolume, find_new_root_volume, find_root_volume};
+use super::root_volume::{
+    NoRootVolume, find_new_root_volume, find_root_volume, marked_root_volume,
+};
 use super::skipped::added_hints;
 use super::software_raid::{is_software, may_name, volumes};
 use super::system::{NAME_A_DISK, NoSystemDisk, find_system_disk, rebuild_disk};
@@ -41,7 +43,7 @@ pub enum Target {
     Nothing,
     /// The agent's choice in a later boot, when the present system is gone.
     NextBoot,
-    /// The recorded disk of the system, or else the agent's choice.
+    /// The recorded disk of the system, else the root volume of a RAID, else the agent's choice.
     Usual,
     /// The root volume that this deployment has created, or else like `Usual`.
     AfterRaid,
@@ -214,10 +216,12 @@ fn known_disk<'a>(
     inventory: &'a Value,
     inspected: &Value,
 ) -> Result<Option<&'a Value>, Stop> {
+    let root_volume = || marked_root_volume(node, inventory);
     match work.target {
-        Target::Nothing | Target::NextBoot => Ok(None),
-        Target::Usual => Ok(rebuild_disk(node, inventory)),
-        Target::AfterRaid => Ok(disk_after_raid(node, inventory)),
+        Target::Nothing => Ok(None),
+        Target::NextBoot => Ok(root_volume()),
+        Target::Usual => Ok(rebuild_disk(node, inventory).or_else(root_volume)),
+        Target::AfterRaid => Ok(disk_after_raid(node, inventory).or_else(root_volume)),
         Target::SystemDisk => match find_system_disk(node, inventory, inspected) {
             Err(cause) if cause != NoSystemDisk::Unrecorded && !inventory["disks"].is_array() => {
                 Err(Stop::NoInventory)

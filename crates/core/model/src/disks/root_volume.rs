@@ -1,9 +1,11 @@
-//! Finds the root volume of an existing software RAID. The agent knows that volume only in the boot
-//! that has created it.
+//! Finds the root volume of an existing RAID. The agent knows that of a software RAID only in the
+//! boot that has created it, and that of a controller only if the BMC has reported its WWN.
 
 use super::array::OVERHEAD_BYTES_MAX;
 use super::count::{arrays, is_known, own};
 use super::lsblk::members;
+use super::node::{hints, is_skipped, skip_hints};
+use super::record::Disk;
 use super::software_raid::{is_software, may_name, volumes};
 use crate::node::record::NodeRecord;
 use serde_json::Value;
@@ -114,6 +116,29 @@ pub(super) fn find_root_volume<'a>(
         [] => Err(NoRootVolume::Missing),
         _ => Err(NoRootVolume::Several),
     }
+}
+
+/// Returns the volume that `raid_config` marks as the root, if nothing else says where the image
+/// goes. A system without a record is where the agent has put it, and the volume can have its data.
+pub(super) fn marked_root_volume<'a>(node: &NodeRecord, inventory: &'a Value) -> Option<&'a Value> {
+    let all = volumes(&node.raid_config);
+    let root = all.iter().find(|one| one["is_root_volume"] == true)?;
+    if hints(node).is_some() || node.has_unrecorded_system() {
+        return None;
+    }
+    let volume = match is_software(root) {
+        true => find_root_volume(node, inventory).ok()?,
+        false => {
+            // A BMC can round the size.
+            let gib = root["size_gb"].as_u64()?;
+            let has_size = |disk: &&Value| (Disk::of(disk).size >> 30).abs_diff(gib) <= 1;
+            let [only] = Vec::from_iter(own(inventory).filter(has_size))[..] else {
+                return None;
+            };
+            only
+        }
+    };
+    (is_skipped(&skip_hints(node), volume) == Some(false)).then_some(volume)
 }
 
 #[cfg(test)]

@@ -32,9 +32,14 @@ impl RootDisk {
     pub(super) fn of(node: &NodeRecord, inventory: &Value) -> Self {
         let properties = node.properties.to_map();
         let mut hints = hints_of(node);
-        let rule = hints
-            .as_ref()
-            .map_or("the smallest".to_owned(), describe_hints);
+        let is_root = |volume: &Value| volume["is_root_volume"] == true;
+        let rule = match &hints {
+            Some(hints) => describe_hints(hints),
+            None if volumes(&node.raid_config).iter().any(is_root) => {
+                "its root volume, else the smallest".to_owned()
+            }
+            None => "the smallest".to_owned(),
+        };
         let never = hints.as_ref().and_then(impossible);
         let mut disks = inventory["disks"].as_array().cloned().unwrap_or_default();
         // An empty bay has no size.
@@ -211,9 +216,11 @@ impl RootDisk {
     }
 }
 
-/// Whether the agent has to choose between an existing software RAID and other disks by itself.
+/// Whether the root device hints can lead the image past an existing software RAID.
 fn may_miss_root_volume(node: &NodeRecord) -> bool {
-    has_software_root(&volumes(&node.raid_config)) && !hints_name_array(node)
+    has_software_root(&volumes(&node.raid_config))
+        && hints_of(node).is_some()
+        && !hints_name_array(node)
 }
 
 fn has_broken_wwn(hints: &Hints) -> bool {

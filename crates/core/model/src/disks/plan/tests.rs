@@ -388,3 +388,42 @@ fn a_hint_names_a_disk_by_either_link_of_its_slot() {
         }
     }
 }
+
+#[test]
+fn without_a_hint_or_a_system_the_image_goes_to_the_root_volume() {
+    let software = json!({"controller": "software", "raid_level": "1", "size_gb": 400});
+    let hardware = json!({"controller": "RAID.1", "raid_level": "1", "size_gb": 400});
+    let (mirror, volumes) = ("sda:A:500 sdb:B:500 md127::399", "sda:A:900 sdb:B:400");
+    let none = Value::Null;
+    for (volume, is_root, hints, instances, today, expected) in [
+        (&software, true, &none, Instances::Former, mirror, "md127"),
+        (&hardware, true, &none, Instances::Never, volumes, "sdb"),
+        (&hardware, false, &none, Instances::Never, volumes, "agent"),
+        (&software, true, &none, Instances::Present, mirror, "agent"),
+        (
+            &hardware,
+            true,
+            &json!({"serial": "C"}),
+            Instances::Never,
+            volumes,
+            "agent",
+        ),
+        (
+            &hardware,
+            true,
+            &none,
+            Instances::Never,
+            "sda:A:400 sdb:B:400",
+            "agent",
+        ),
+        (&software, true, &none, Instances::Never, volumes, "agent"),
+    ] {
+        let (mut node, mut volume) = (node(1, hints), volume.clone());
+        volume["is_root_volume"] = is_root.into();
+        node.raid_config = to_json(&json!({"logical_disks": [volume]}));
+        node.edit_disks(|disks| disks.instances = instances);
+        let today = format!("{today} sdc:C:100");
+        let found = outcome(&node, work(Target::Usual), &today, "");
+        assert_eq!(found, expected, "{volume} {today}");
+    }
+}

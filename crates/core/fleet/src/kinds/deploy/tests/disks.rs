@@ -311,8 +311,8 @@ fn a_software_raid_is_created_again_only_after_a_cleaning_and_without_a_hint() {
 
 #[test]
 #[ignore = "needs programs"]
-fn each_of_two_deployments_writes_the_root_volume_or_warns() {
-    let (mut inputs, mut warns) = (Vec::new(), Vec::new());
+fn each_of_two_deployments_writes_the_root_volume() {
+    let mut inputs = Vec::new();
     for (mut disks, [has_data_volume, is_cleaned, has_option]) in
         cases((disks(), any::<[bool; 3]>()))
     {
@@ -341,23 +341,25 @@ fn each_of_two_deployments_writes_the_root_volume_or_warns() {
             assert_eq!(steps.is_some(), raid, "{config} {arrays:?}");
             assert_eq!(keeps_root, raid && !is_first && !is_cleaned);
             // The conductor names the array that it has found.
-            let hints = keeps_root.then(|| {
+            let hints = (!creates_raid).then(|| {
                 let inventory = json!({"disks": disks});
-                json!({"name": named(&node, Target::RootVolume, &inventory).unwrap()["name"]})
+                let target = if keeps_root {
+                    Target::RootVolume
+                } else {
+                    Target::Usual
+                };
+                json!({"name": named(&node, target, &inventory).unwrap()["name"]})
             });
             inputs.push(json!({"disks": disks, "creates_raid": creates_raid, "node": {
                 "uuid": NODE, "instance_info": {"root_device": hints}, "properties": {}, "target_raid_config": config,
             }}));
-            warns.push(plan.disk.finding(None).is_some());
+            assert_eq!(plan.disk.finding(None), None);
             node.raid_config = to_json(&config);
         }
     }
-    let (taken, mut missed) = (judge("disk", inputs.iter().cloned()), 0);
-    for ((input, warns), taken) in inputs.iter().zip(warns).zip(taken) {
-        assert!(taken == "/dev/md0" || warns, "{taken}: {input}");
-        missed += usize::from(taken != "/dev/md0");
+    for (input, taken) in inputs.iter().zip(judge("disk", inputs.iter().cloned())) {
+        assert_eq!(taken, "/dev/md0", "{input}");
     }
-    assert!(missed > 0);
 }
 
 #[test]
