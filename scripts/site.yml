@@ -207,3 +207,4 @@ nav:
           - docs/adr/0077-reinstall-on-the-recorded-disk.md
           - docs/adr/0079-own-the-preparation-of-an-image.md
           - docs/adr/0080-erase-between-holders.md
+          - docs/adr/0081-boot-early-and-stay-available.md

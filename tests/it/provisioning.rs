@@ -6,6 +6,7 @@ mod deploy;
 mod disabled;
 mod disks;
 mod drivers;
+mod early_boots;
 pub(crate) mod image_copies;
 mod inspection;
 mod interruptions;

@@ -306,6 +306,7 @@ impl Site<'_> {
                 arguments.remove("configdrive");
                 Ok(provision(verb, &arguments.into()))
             }
+            Request::EarlyBoot(work) => Ok(NodeRequest::EarlyBoot(work)),
             Request::Sync => Ok(NodeRequest::SyncNow),
             Request::IgnoreUpdate => Ok(NodeRequest::IgnoreUpdate),
             Request::SetMaintenance(reason) => Err(edit(self, maintenance(true, reason))),

@@ -34,9 +34,11 @@ use baton_model::ids::{ConductorId, Incarnation, LogIndex, NodeId, RequestId, St
 use baton_model::level::LEVEL;
 use baton_model::machine::{Call, CallResponse, ProvisionCall};
 use baton_model::node::cleanup;
+use baton_model::node::early_boot;
 use baton_model::node::edit::NodeEdit;
 use baton_model::node::power::PowerState;
 use baton_model::node::protection::ProtectionKind;
+use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::{NodeError, NodeRequest, NodeResponse};
 use baton_model::settings::NodeSettings;
@@ -481,6 +483,12 @@ impl World {
         if self.effects.is_empty() {
             self.operate();
         }
+        let waits_early = Ramdisk::is_early(self.node()) && !self.node().maintenance;
+        if waits_early {
+            self.deadline = self
+                .deadline
+                .max(Mono(0) + DEADLINE + early_boot::WAIT_MAX * 2);
+        }
         if self.violation.is_some() || self.now > self.deadline {
             return None;
         }
@@ -492,10 +500,11 @@ impl World {
             || self.node().is_locked()
             || state.is_working()
             || state.is_waiting() && !state.as_str().ends_with("hold")
+            || waits_early
+            || self.node().unfinished.needs_bmc()
             || self.machine.is_writing()
             || self.late.is_some()
-            || cleanup::is_due(self.node())
-            || self.node().unfinished.eject && !self.node().unfinished.job;
+            || cleanup::is_due(self.node());
         is_busy.then_some(Point::Wait)
     }
 

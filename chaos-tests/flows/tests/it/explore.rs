@@ -220,6 +220,12 @@ fn password_changes_survive_every_interruption() {
 
 #[test]
 #[ignore = "slow"]
+fn early_boots_survive_every_interruption() {
+    all_hold(crate::early_boots::scenarios());
+}
+
+#[test]
+#[ignore = "slow"]
 fn verify_steps_and_power_offs_after_failures_survive_every_interruption() {
     all_hold(crate::options::scenarios());
 }

@@ -3,6 +3,7 @@
 
 #![expect(clippy::expect_used, reason = "helpers of tests")]
 
+mod early_boots;
 mod explore;
 mod faults;
 mod guarantees;

@@ -4,7 +4,7 @@ use baton_model::hardware::Provided;
 use baton_model::ids::{NodeId, RequestId, Revision, WallMs};
 use baton_model::machine::{BmcCommand, Call, CallResponse};
 use baton_model::node::edit::{NodeEdit, Refused};
-use baton_model::node::intent::PasswordWork;
+use baton_model::node::intent::{EarlyBoot, PasswordWork};
 use baton_model::node::power::{Caller, PowerRequest, PowerState};
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
@@ -33,6 +33,8 @@ pub enum Request {
     Console(ConsoleRequest),
     /// A provision verb with its arguments.
     Provision(Verb, Map<String, Value>),
+    /// Begins or ends an early boot.
+    EarlyBoot(EarlyBoot),
     /// A JSON patch of `instance_info`.
     SetInstance(Value),
     /// Ends the maintenance, with every protection that an operator's request for one node ends.
@@ -102,12 +104,14 @@ impl Request {
     }
 
     /// Returns the precondition if the request can lead to a change of a machine's power or disks.
-    /// Only the emergency power-off is exempt. No kind can choose otherwise.
+    /// Only the emergency power-off is exempt, and the end of an early boot, which any newer power
+    /// request has ended already. No kind can choose otherwise.
     pub(crate) fn precondition(&self, confirmed: Confirmation) -> Option<Precondition> {
         let is_power_off = match self {
             Self::Power(request, _) => request.target() == PowerState::Off,
             Self::Provision(..)
             | Self::Command(_)
+            | Self::EarlyBoot(EarlyBoot::Start)
             | Self::SetInstance(_)
             | Self::EndMaintenance
             | Self::Lift(_)
@@ -131,6 +135,7 @@ impl Request {
             | Self::SetRaid(_)
             | Self::SetRack(_)
             | Self::Password(_)
+            | Self::EarlyBoot(EarlyBoot::End)
             | Self::Sync
             | Self::RestoreSetting(_)
             | Self::Edit(..)

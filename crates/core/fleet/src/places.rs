@@ -89,10 +89,26 @@ impl Places {
     }
 }
 
+/// The pace of a deployment, for a client or as a rollout.
+pub(crate) trait Pace: Send + Sync {
+    /// Returns the machines in the order in which they are started.
+    fn machines(&self) -> Vec<NodeId>;
+
+    /// Returns the stage of the machine at this position.
+    fn stage(&self, position: usize) -> Stage;
+
+    /// Whether waiting machines still get their turn.
+    fn is_running(&self) -> bool;
+
+    /// Returns the limit to which the deployment widens.
+    fn widened(&self) -> usize;
+}
+
 /// The stages of a widening deployment that runs for a client. A rollout has them in its record.
 pub struct Widening {
     at_once: usize,
     widened: usize,
+    order: Vec<NodeId>,
     models: BTreeMap<NodeId, u32>,
     started: Mutex<Started>,
     /// Signals that a place may have become free.
@@ -102,16 +118,40 @@ pub struct Widening {
 #[derive(Default)]
 struct Started {
     running: BTreeMap<NodeId, Stage>,
+    ended: BTreeMap<NodeId, Stage>,
     proven: BTreeSet<u32>,
+    /// Whether no further machine is started.
+    is_stopped: bool,
+}
+
+impl Pace for Widening {
+    fn machines(&self) -> Vec<NodeId> {
+        self.order.clone()
+    }
+
+    fn stage(&self, position: usize) -> Stage {
+        let (started, node) = (self.lock(), self.order[position]);
+        let stage = started.running.get(&node).or(started.ended.get(&node));
+        stage.copied().unwrap_or(Stage::Waiting)
+    }
+
+    fn is_running(&self) -> bool {
+        !self.lock().is_stopped
+    }
+
+    fn widened(&self) -> usize {
+        self.widened
+    }
 }
 
 impl Widening {
-    /// Creates it for machines that have not started.
+    /// Creates it for machines that have not started, in the order in which they will.
     #[must_use]
-    pub fn new(at_once: usize, widened: usize, machines: &[Selected]) -> Self {
+    pub fn new(at_once: usize, widened: usize, machines: &[&Selected]) -> Self {
         Self {
             at_once,
             widened,
+            order: machines.iter().map(|one| one.node).collect(),
             models: machines.iter().map(|one| (one.node, one.model)).collect(),
             started: Mutex::default(),
             changed: Notify::new(),
@@ -145,11 +185,16 @@ impl Widening {
             started.running.insert(node, stage);
         } else {
             started.running.remove(&node);
+            started.ended.insert(node, stage);
         }
         started
             .proven
             .extend((stage == Stage::Succeeded).then(|| self.models[&node]));
         self.changed.notify_one();
+    }
+
+    pub(crate) fn stop(&self) {
+        self.lock().is_stopped = true;
     }
 
     fn lock(&self) -> MutexGuard<'_, Started> {

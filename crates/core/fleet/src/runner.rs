@@ -48,6 +48,8 @@ pub(crate) enum Origin {
     /// Its own power-offs and failed cleanings are interventions too. So each of its steps is
     /// confirmed anew, for the record on which the step is decided.
     Qualification,
+    /// The machine still waits for its turn, so nobody learns the result.
+    EarlyBoot,
 }
 
 /// The runner of one machine.
@@ -98,7 +100,9 @@ impl Runner {
     ) -> Result<Option<K::Stage>, Failure> {
         // All attempts have one id, so at most one of them takes effect.
         let id = match &self.origin {
-            Origin::Client { .. } | Origin::Qualification => self.backend.request_id(),
+            Origin::Client { .. } | Origin::Qualification | Origin::EarlyBoot => {
+                self.backend.request_id()
+            }
             Origin::Rollout { machine, .. } => machine.id.request(machine.stage),
         };
         let since = Instant::now();
@@ -219,7 +223,7 @@ impl Runner {
                 // A late request or another driver has ended the stage.
                 rollouts.machine(machine.id) != Some(machine)
             }
-            Origin::Client { .. } | Origin::Qualification => false,
+            Origin::Client { .. } | Origin::Qualification | Origin::EarlyBoot => false,
         };
         if is_cancelled {
             return Err("cancelled".into());
@@ -247,7 +251,7 @@ impl Runner {
                 from: machine.stage,
                 to,
             }),
-            Origin::Client { .. } | Origin::Qualification => None,
+            Origin::Client { .. } | Origin::Qualification | Origin::EarlyBoot => None,
         };
         Ok(Some(Guard {
             precondition,

@@ -220,6 +220,8 @@ features! {
         QuietRepetitions,
         /// An emergency stop is stored although the machine has the fence of a reboot.
         StopsInReboots,
+        /// A free machine boots its deploy agent while it waits for its turn in a deployment.
+        EarlyBoots,
     }
 }
 

@@ -317,7 +317,8 @@ const fn power_set(intent: &Intent) -> Option<Action> {
         IntentKind::Provision { .. }
         | IntentKind::Command(_)
         | IntentKind::Connect(_)
-        | IntentKind::Password(_) => None,
+        | IntentKind::Password(_)
+        | IntentKind::EarlyBoot(_) => None,
     }
 }
 

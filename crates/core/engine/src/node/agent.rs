@@ -1,6 +1,6 @@
 //! Heartbeats of the deploy agent.
 
-use super::{NodeCore, Work, WorkEvent};
+use super::{NodeCore, Phase, Work, WorkEvent};
 use crate::interface::{CallerId, Context, Effect};
 use baton_model::command::NodeChange;
 use baton_model::json::Json;
@@ -38,6 +38,13 @@ impl NodeCore {
         self.contact.record_heartbeat(context.now);
         self.contact.record_running(context, true);
         let node = &self.record;
+        let is_idle = matches!(self.phase, Phase::Idle) && context.is_owner;
+        if has_new_data && is_idle && Ramdisk::is_early(node) && !node.is_locked() {
+            // If the proposal fails, the agent's next heartbeat repeats it.
+            let changes = self.note_heartbeat(context, heartbeat);
+            self.propose_if_unchanged(changes, out);
+            return Ok(());
+        }
         let accepts = |work: &Work| node.has_provision_lock() && work.accepts_agent(node);
         let Some(work) = self.phase.take_work_if(accepts) else {
             // No running operation can process the heartbeat now. If the heartbeat carries new
@@ -51,18 +58,23 @@ impl NodeCore {
             };
         };
         let event = if has_new_data {
-            let message = format!("heartbeat of the deploy agent from {}", heartbeat.url);
-            self.timeline.add(context.wall, Entry::plain(message));
-            let mut info = self.record.driver_internal_info.to_map();
-            Ramdisk::record_heartbeat(&mut info, heartbeat);
-            WorkEvent::AgentHeartbeat(vec![
-                NodeChange::InternalInfo(Json::from_map(&info)),
-                context.power(Some(PowerState::On), PowerCause::Step),
-            ])
+            WorkEvent::AgentHeartbeat(self.note_heartbeat(context, heartbeat))
         } else {
             WorkEvent::PollNow
         };
         self.drive_work(context, work, event, out);
         Ok(())
+    }
+
+    /// Adds a heartbeat with new data to the timeline, and returns the changes that store it.
+    fn note_heartbeat(&mut self, context: Context<'_>, heartbeat: &Heartbeat) -> Vec<NodeChange> {
+        let message = format!("heartbeat of the deploy agent from {}", heartbeat.url);
+        self.timeline.add(context.wall, Entry::plain(message));
+        let mut info = self.record.driver_internal_info.to_map();
+        Ramdisk::record_heartbeat(&mut info, heartbeat);
+        vec![
+            NodeChange::InternalInfo(Json::from_map(&info)),
+            context.power(Some(PowerState::On), PowerCause::Step),
+        ]
     }
 }

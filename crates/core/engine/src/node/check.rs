@@ -42,7 +42,8 @@ pub fn check_request(
         | NodeRequest::PacedPower(_)
         | NodeRequest::Command(_)
         | NodeRequest::Connect(_)
-        | NodeRequest::Password(_) => {}
+        | NodeRequest::Password(_)
+        | NodeRequest::EarlyBoot(_) => {}
     }
     match work::of_request(node, request) {
         Some((_, work)) => work.check(node, rules),

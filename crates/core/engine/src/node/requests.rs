@@ -103,7 +103,8 @@ impl NodeCore {
             | NodeRequest::Provision { .. }
             | NodeRequest::Command(_)
             | NodeRequest::Connect(_)
-            | NodeRequest::Password(_) => {
+            | NodeRequest::Password(_)
+            | NodeRequest::EarlyBoot(_) => {
                 if self.record.requests.contains(&id) {
                     // This is a retry after a lost response. The work has already been started.
                     out.push(Effect::accept(caller));

@@ -29,7 +29,10 @@ impl NodeCore {
         left.late_requests |= match intent.kind {
             IntentKind::Provision { .. } => cleanup::is_needed(node, provided),
             IntentKind::Connect(_) => provided.connects(node),
-            IntentKind::Power { .. } | IntentKind::Command(_) | IntentKind::Password(_) => false,
+            IntentKind::Power { .. }
+            | IntentKind::Command(_)
+            | IntentKind::Password(_)
+            | IntentKind::EarlyBoot(_) => false,
         };
         let mut changes = vec![NodeChange::ClaimIntent(intent.id)];
         changes.extend(left.change(node));

@@ -11,9 +11,12 @@ use crate::interface::{Context, Effect};
 use crate::work::early_end::{Cause, end_early};
 use baton_model::env::Mono;
 use baton_model::machine::Flow;
+use baton_model::node::early_boot;
 use baton_model::node::provision::ProvisionState;
+use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{self, Progress};
+use baton_model::node::unfinished::PowerCleanup;
 use baton_model::settings::NodeSettings;
 use std::time::Duration;
 
@@ -54,7 +57,7 @@ fn limit(node: &NodeRecord, settings: &NodeSettings) -> Option<(Duration, String
             "Timeout reached while waiting for rescue ramdisk callback for node".to_owned(),
         )),
         ProvisionState::ServiceWait => Some((waits.service?, ramdisk("servicing", "servicing"))),
-        _ => None,
+        _ => Ramdisk::is_early(node).then(|| (early_boot::WAIT_MAX, String::new())),
     }
 }
 
@@ -75,7 +78,8 @@ impl NodeCore {
         Some((self.waiting_since + span, text))
     }
 
-    /// Fails the node if its waiting state has timed out. Returns whether it did.
+    /// Fails the node if its waiting state has timed out, or ends its early boot. Returns whether
+    /// it did.
     pub(super) fn fail_if_timed_out(
         &mut self,
         context: Context<'_>,
@@ -85,6 +89,11 @@ impl NodeCore {
         let Some((_, text)) = deadline.filter(|(at, _)| *at <= context.now) else {
             return false;
         };
+        if Ramdisk::is_early(&self.record) {
+            let changes = early_boot::end(&self.record, Some(PowerCleanup::Stop));
+            self.propose_if_unchanged(changes, out);
+            return true;
+        }
         let mut text = text + &step_suffix(&self.record);
         if let Some(problem) = self.boot_problem() {
             text = format!("{text} Cause: {problem}");

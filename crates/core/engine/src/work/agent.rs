@@ -18,7 +18,6 @@ use baton_model::machine::{
     AgentCall, BmcCommand, BootDevice, BootMode, BootOrder, Call, Flow, Network, PowerAction,
     ProvisionCall,
 };
-use baton_model::node::boot;
 use baton_model::node::edit::Refused;
 use baton_model::node::power::{PowerCause, PowerState};
 use baton_model::node::provision::{ProvisionState, Verb};
@@ -26,6 +25,7 @@ use baton_model::node::ramdisk::{self, BOOTS_MAX, BootMethod, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::forget_ramdisk;
 use baton_model::node::unfinished::Unfinished;
+use baton_model::node::{boot, early_boot};
 use baton_model::object::Kind;
 use std::time::Duration;
 
@@ -39,6 +39,10 @@ const BOOT_MARGIN: Duration = Duration::from_secs(60);
 /// throughout, so it does not show when the reset happens. During this delay, a heartbeat or a boot
 /// device could still belong to the previous boot.
 const RESET_DELAY: Duration = Duration::from_secs(3);
+
+/// An agent that waits sends a heartbeat at least every three minutes. This is the default of
+/// `fast_track_timeout` too.
+const EARLY_SILENCE_MAX: Duration = Duration::from_secs(300);
 
 /// Returns the contents of the Raft log entry that takes the lock for work with the agent. The
 /// overall time limit is long, because each wait within the work has a limit of its own.
@@ -86,12 +90,25 @@ pub(super) fn revoke_if_stale(view: NodeView<'_>) -> Vec<NodeChange> {
     let fast_track = view.context.settings.fast_track.zip(view.last_heartbeat);
     let is_alive = view.node.power_state == Some(PowerState::On)
         && fast_track.is_some_and(|(max, called)| view.context.now.since(called) < max);
-    let is_reusable = is_alive && Ramdisk::of(view.node).is_some_and(|one| one.is_reusable());
+    let is_usable = |one: Ramdisk| one.is_reusable() && one.early_mode().is_none();
+    let is_reusable = is_alive && Ramdisk::of(view.node).is_some_and(is_usable);
     if is_reusable {
         Vec::new()
     } else {
         revoke(view)
     }
+}
+
+/// Whether a deployment goes on with an early boot: the machine still boots, or its agent is alive.
+pub(super) fn takes_early_boot(view: NodeView<'_>) -> bool {
+    let (node, now) = (view.node, view.context.now);
+    let is_alive = (view.last_heartbeat).is_some_and(|at| now.since(at) < EARLY_SILENCE_MAX);
+    Ramdisk::of(node).is_some_and(|ramdisk| {
+        ramdisk.early_mode() == Some(boot::wanted_mode(node))
+            && ramdisk.is_reusable()
+            && node.power_state == Some(PowerState::On)
+            && (ramdisk.url.is_none() || is_alive)
+    })
 }
 
 /// Validates the given interfaces from the record alone, without any call.
@@ -168,6 +185,8 @@ pub(super) fn ensure_running(view: NodeView<'_>) -> Option<Next> {
         // The previous conductor may have started the machine already, and the agent may have used
         // up the token. So begin a new boot, and do not count the interrupted one as failed.
         Some(begin_boot(view, ramdisk.boots().saturating_sub(1)))
+    } else if ramdisk.early_mode().is_some() {
+        Some(Next::Save(vec![by(Verb::Wait)]))
     } else {
         Some(boot_actions(view, &ramdisk).map_or_else(Next::Fail, Next::Run))
     }
@@ -213,6 +232,9 @@ pub(super) fn begin_boot(view: NodeView<'_>, boots: u32) -> Next {
         || Ramdisk::of(node).is_some_and(is_repeated)
     {
         Ramdisk::serve_any_machine(&mut info);
+    }
+    if early_boot::has_lock(node) {
+        Ramdisk::record_early_boot(&mut info, boot::wanted_mode(node));
     }
     let resume = node.provision_state.is_waiting().then(|| by(Verb::Resume));
     let boot = NodeChange::InternalInfo(Json::from_map(&info));
@@ -260,7 +282,7 @@ pub(super) fn reconnect(view: NodeView<'_>) -> Option<Action> {
 }
 
 /// Returns the actions that boot the ramdisk.
-fn boot_actions(view: NodeView<'_>, ramdisk: &Ramdisk) -> Result<Vec<Action>, String> {
+pub(super) fn boot_actions(view: NodeView<'_>, ramdisk: &Ramdisk) -> Result<Vec<Action>, String> {
     let node = view.node;
     if is_unmanaged(view) {
         return Ok(restart(view, Vec::new(), None, BootDevice::Pxe, false));

@@ -20,12 +20,12 @@ use baton_model::node::intent::{IntentKind, Rewiring};
 use baton_model::node::jobs::{Jobs, Stage};
 use baton_model::node::power::PowerCause;
 use baton_model::node::provision::{ProvisionState, Verb};
-use baton_model::node::ramdisk::{self, BootMethod};
+use baton_model::node::ramdisk::{self, BootMethod, Ramdisk};
 use baton_model::node::record::{Fault, NodeRecord};
 use baton_model::node::steps::{self, Progress};
 use baton_model::node::unfinished::{PowerCleanup, Unfinished};
 use baton_model::node::verdict::decide_emergency;
-use baton_model::node::{cleanup, jobs};
+use baton_model::node::{cleanup, early_boot, jobs};
 use baton_model::state::ClusterState;
 
 /// The text that is appended to `last_error` if the BMC may still be running a firmware or RAID
@@ -301,6 +301,13 @@ pub fn break_lock(state: &ClusterState, node: &NodeRecord, reason: &str) -> Opti
             let was_switching = *reason == Rewiring::CleanUp && left.power.take().is_some();
             let power = was_switching.then_some(POWER_UNKNOWN);
             power.into_iter().chain(left.change(node)).collect()
+        }
+        IntentKind::EarlyBoot(_) => {
+            let power = Ramdisk::is_early(node).then_some(POWER_UNKNOWN);
+            early_boot::end(node, None)
+                .into_iter()
+                .chain(power)
+                .collect()
         }
         IntentKind::Power { .. } | IntentKind::Command(_) | IntentKind::Password(_) => {
             return Some(command);

@@ -413,7 +413,7 @@ impl WorkKind for FlowWork {
 
     fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
         let is_unhold = matches!(self.requested, Some((Verb::Unhold, _)));
-        let left_over = if is_unhold {
+        let left_over = if is_unhold || self.flow == Flow::Deploy && agent::takes_early_boot(view) {
             Vec::new()
         } else {
             agent::revoke_if_stale(view)

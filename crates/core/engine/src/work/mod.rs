@@ -21,6 +21,7 @@ mod command_failure;
 mod connect;
 mod contact;
 pub(crate) mod detectors;
+mod early_boot;
 pub mod early_end;
 mod files;
 mod flow;
@@ -227,6 +228,7 @@ fn of_intent(kind: &IntentKind, node: &NodeRecord) -> Option<Arc<dyn WorkKind>> 
             detach: Some(vif.clone()),
         })),
         IntentKind::Password(work) => Some(Arc::new(password::Password(*work))),
+        IntentKind::EarlyBoot(work) => Some(Arc::new(*work)),
         IntentKind::Provision { .. } => in_state(node.provision_state, None),
     }
 }
@@ -262,6 +264,7 @@ pub(super) fn of_request(
         NodeRequest::Command(command) => IntentKind::Command(command.clone()),
         NodeRequest::Connect(rewiring) => IntentKind::Connect(rewiring.clone()),
         NodeRequest::Password(work) => IntentKind::Password(*work),
+        NodeRequest::EarlyBoot(work) => IntentKind::EarlyBoot(*work),
         NodeRequest::Provision { verb, arguments } => {
             let mut state = node.provision_state.after(*verb)?;
             if *verb == Verb::Unhold {

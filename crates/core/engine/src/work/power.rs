@@ -14,6 +14,7 @@ use baton_model::hardware::{PowerDriver, Slot, fake, supported_power_requests};
 use baton_model::ids::WallMs;
 use baton_model::machine::{BmcCommand, Call, CallResponse, Flow, PowerAction};
 use baton_model::node::boot;
+use baton_model::node::early_boot;
 use baton_model::node::edit::Refused;
 use baton_model::node::error_info::{ErrorInfo, ErrorKind};
 use baton_model::node::intent::BmcWrite;
@@ -133,6 +134,9 @@ impl Power {
     /// machine.
     fn interrupts(self, view: NodeView<'_>) -> Vec<NodeChange> {
         let node = view.node;
+        if Ramdisk::is_early(node) && !self.is_by_sync() {
+            return early_boot::end(node, None);
+        }
         // The request decides the power state, so cancel the power change of a pending clean-up.
         let mut left = Unfinished {
             power: None,

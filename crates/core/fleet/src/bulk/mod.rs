@@ -83,8 +83,8 @@ impl<T> Item<T> {
 
 /// An operation that is confirmed, and has not begun.
 pub struct Operation<T> {
-    backend: Arc<dyn Backend>,
-    confirmed: Confirmation,
+    pub(crate) backend: Arc<dyn Backend>,
+    pub(crate) confirmed: Confirmation,
     limits: Limits,
     items: Vec<Item<T>>,
     lines: mpsc::Sender<BulkLine>,
@@ -252,6 +252,14 @@ impl<T> Operation<T> {
                 };
                 let result = Box::pin(work(value, runner));
                 running.push(async move { (name, place, result.await) });
+            }
+            if let Some((widening, _)) = &widening
+                && (rest.is_empty()
+                    || running.is_empty()
+                    || summary.counted > limits.failures
+                    || self.is_cancelled())
+            {
+                widening.stop();
             }
             self.counts.send_modify(|counts| {
                 (counts.waiting, counts.running) = (rest.len(), running.len());

@@ -6,6 +6,7 @@
 
 mod allocation;
 mod disk;
+pub(crate) mod early_boots;
 mod finding;
 mod first_boot;
 mod fit;
@@ -303,6 +304,19 @@ impl Deploy {
     /// Makes `operation` widen as its machines succeed.
     pub fn widen(&mut self, operation: &mut Operation<NodeId>, widening: Widening) {
         operation.widen(Arc::clone(self.widening.insert(Arc::new(widening))));
+    }
+
+    /// Boots the machines of a widening `operation` that wait for a place. Run it beside that one.
+    pub fn boot_early<'a>(
+        &'a self,
+        operation: &Operation<NodeId>,
+    ) -> impl Future<Output = ()> + use<'a> {
+        let (backend, confirmed) = (Arc::clone(&operation.backend), operation.confirmed);
+        async move {
+            if let Some(widening) = &self.widening {
+                early_boots::run(backend, confirmed, self, &**widening).await;
+            }
+        }
     }
 
     /// Deploys one machine for a client.

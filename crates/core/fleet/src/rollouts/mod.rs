@@ -11,7 +11,7 @@ mod tests;
 use crate::backend::Backend;
 use crate::kind::{Failure, Kind as _};
 use crate::kinds::baseline::Baseline;
-use crate::kinds::deploy::Deploy;
+use crate::kinds::deploy::{Deploy, early_boots};
 use crate::kinds::release::{self, Release};
 use crate::retry;
 use crate::runner::{Origin, Runner};
@@ -65,6 +65,7 @@ impl Driver {
     pub async fn run(self) {
         let mut tasks = JoinSet::new();
         let mut followed = BTreeMap::<MachineId, (AbortHandle, Arc<AtomicBool>)>::new();
+        let mut booting = BTreeMap::<u32, AbortHandle>::new();
         loop {
             while tasks.try_join_next().is_some() {}
             // A task that has panicked is started again too.
@@ -86,6 +87,11 @@ impl Driver {
                 if stage == Stage::Running && is_retrying.load(Relaxed) {
                     starts.remove(&id.rollout);
                 }
+            }
+            booting.retain(|_, task| !task.is_finished());
+            for rollout in self.widening() {
+                let boot = || tasks.spawn(self.clone().boot_early(rollout.clone()));
+                booting.entry(rollout.id).or_insert_with(boot);
             }
             for command in starts.into_values() {
                 self.propose(command).await;
@@ -109,6 +115,28 @@ impl Driver {
             rollouts.iter().filter_map(start).collect(),
             in_progress.map(|one| (one.id, one.stage)).collect(),
         ))
+    }
+
+    /// Returns the deployments that widen, and whose first machines have begun while others wait.
+    fn widening(&self) -> Vec<Rollout> {
+        let state = self.state.read();
+        let rollouts = state.rollouts();
+        let has_begun = |one: &&Rollout| {
+            one.settings.widened > 0
+                && pace::has_turns(rollouts, one.id)
+                && rollouts.counts(one.id).running > 0
+        };
+        rollouts.iter().filter(has_begun).cloned().collect()
+    }
+
+    async fn boot_early(self, rollout: Rollout) {
+        let settings = &rollout.settings;
+        let backend = (self.backend_of)(settings.user.clone());
+        if let Some(wanted) = &settings.deployment {
+            let kind = Deploy::new(Arc::clone(wanted), backend.provided(), false);
+            let pace = pace::OfRollout::new(self.state, &rollout);
+            early_boots::run(backend, settings.confirmation, &kind, &pace).await;
+        }
     }
 
     /// Returns whether the command was applied. If not, the driver decides again from the records.

@@ -1,8 +1,10 @@
 //! Chooses the machines that a rollout starts next.
 
 use crate::bulk::AT_ONCE_MAX;
-use crate::places::{Places, take_turns};
-use baton_model::rollout::{Machine, Rollout, RolloutCommand, Rollouts, Stage, Status};
+use crate::places::{Pace, Places, take_turns};
+use baton_model::ids::NodeId;
+use baton_model::rollout::{Machine, MachineId, Rollout, RolloutCommand, Rollouts, Stage, Status};
+use baton_model::state::StateView;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the command that starts further machines, if the rollout has room for any.
@@ -75,4 +77,52 @@ pub(super) fn start(
         expect: rollout.revision,
         indexes,
     })
+}
+
+/// Whether machines of the rollout wait, and still get their turn.
+pub(super) fn has_turns(rollouts: &Rollouts, id: u32) -> bool {
+    let status = rollouts.get(id).map(|rollout| rollouts.status(rollout));
+    status == Some(Status::Running) && rollouts.counts(id).waiting > 0
+}
+
+/// The pace of a rollout that widens.
+pub(super) struct OfRollout {
+    state: StateView,
+    id: u32,
+    widened: usize,
+    order: Vec<(MachineId, NodeId)>,
+}
+
+impl OfRollout {
+    pub(super) fn new(state: StateView, rollout: &Rollout) -> Self {
+        let records = state.copy();
+        let machines = records.rollouts().machines(rollout.id);
+        let order = take_turns(machines, std::iter::empty(), |one| one.selected.model);
+        Self {
+            order: Vec::from_iter(order.iter().map(|one| (one.id, one.selected.node))),
+            state,
+            id: rollout.id,
+            widened: rollout.settings.widened,
+        }
+    }
+}
+
+impl Pace for OfRollout {
+    fn machines(&self) -> Vec<NodeId> {
+        self.order.iter().map(|(_, node)| *node).collect()
+    }
+
+    fn stage(&self, position: usize) -> Stage {
+        let state = self.state.read();
+        let machine = state.rollouts().machine(self.order[position].0);
+        machine.map_or(Stage::Skipped, |one| one.stage)
+    }
+
+    fn is_running(&self) -> bool {
+        has_turns(self.state.read().rollouts(), self.id)
+    }
+
+    fn widened(&self) -> usize {
+        self.widened
+    }
 }

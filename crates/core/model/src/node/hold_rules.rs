@@ -137,7 +137,10 @@ impl NodeRecord {
                 caller.is_some_and(decides) && request.target() != held.expected
             }
             IntentKind::Provision { .. } => true,
-            IntentKind::Command(_) | IntentKind::Connect(_) | IntentKind::Password(_) => false,
+            IntentKind::Command(_)
+            | IntentKind::Connect(_)
+            | IntentKind::Password(_)
+            | IntentKind::EarlyBoot(_) => false,
         };
         self.held
             .take_if(|held| held.reason != HoldReason::Restore && decides(held));

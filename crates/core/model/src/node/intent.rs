@@ -102,6 +102,18 @@ pub enum IntentKind {
     /// A check or a change of the BMC's password.
     #[serde(serialize_with = "Since::<3>::variant")]
     Password(PasswordWork),
+    /// The beginning or the end of an early boot.
+    #[serde(serialize_with = "Since::<9>::variant")]
+    EarlyBoot(EarlyBoot),
+}
+
+/// What the work for an [early boot](super::early_boot) does.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum EarlyBoot {
+    /// Boots the ramdisk, and does not wait for its agent.
+    Start,
+    /// Has the machine switched off again, if it still waits.
+    End,
 }
 
 /// What to do about the BMC's password.
@@ -146,7 +158,8 @@ impl IntentKind {
         match self {
             Self::Power { request, .. } => request.target() == PowerState::On,
             Self::Provision { verb } => !matches!(verb, Verb::Manage | Verb::Abort),
-            Self::Command(_) | Self::Connect(_) | Self::Password(_) => false,
+            // An early boot ends no stop.
+            Self::Command(_) | Self::Connect(_) | Self::Password(_) | Self::EarlyBoot(_) => false,
         }
     }
 
@@ -189,6 +202,8 @@ impl IntentKind {
             Self::Connect(Rewiring::Detach(_)) => "detach vif",
             Self::Password(PasswordWork::Check) => "checking BMC password",
             Self::Password(PasswordWork::Set(_)) => "changing BMC password",
+            Self::EarlyBoot(EarlyBoot::Start) => "booting the deploy agent ahead of a deployment",
+            Self::EarlyBoot(EarlyBoot::End) => "ending the wait for a deployment",
             Self::Command(command) => match command {
                 BmcCommand::Power(PowerAction::Nmi) => "inject nmi",
                 BmcCommand::SetBootDevice(_) => "setting boot device",

@@ -6,6 +6,7 @@ pub mod boot;
 pub mod capabilities;
 pub mod cleanup;
 pub mod detour;
+pub mod early_boot;
 pub mod edit;
 pub mod error_info;
 pub mod flash_guard;

@@ -16,7 +16,10 @@ impl RequestPositions {
         match work {
             IntentKind::Power { .. } => self.power = position,
             IntentKind::Provision { .. } => self.provision = position,
-            IntentKind::Command(_) | IntentKind::Connect(_) | IntentKind::Password(_) => {}
+            IntentKind::Command(_)
+            | IntentKind::Connect(_)
+            | IntentKind::Password(_)
+            | IntentKind::EarlyBoot(_) => {}
         }
     }
 }

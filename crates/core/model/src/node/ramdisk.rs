@@ -9,7 +9,7 @@ use super::provision::ProvisionState;
 use super::record::NodeRecord;
 use crate::hardware::{BootInterface, DeployInterface, PowerDriver};
 use crate::json::Json;
-use crate::machine::{BmcCommand, BootDevice, Flow, PowerAction};
+use crate::machine::{BmcCommand, BootDevice, BootMode, Flow, PowerAction};
 use crate::secret::is_same;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -19,6 +19,7 @@ const VERSION: &str = "agent_version";
 const CERTIFICATE: &str = "agent_verify_ca";
 const TOKEN: &str = "agent_secret_token";
 const BOOT: &str = "agent_boot";
+const EARLY: &str = "early_mode";
 
 /// The key of the hashed rescue password. It is used in the arguments of a rescue request and, as
 /// in Ironic, in `instance_info`.
@@ -232,6 +233,9 @@ struct Boot {
     /// A project that has lost the node since may have chosen this ramdisk.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_of_former_project: bool,
+    /// The boot mode of an [early boot](super::early_boot).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    early_mode: Option<BootMode>,
 }
 
 /// The ramdisk of a node. This state exists from just before the machine boots the ramdisk until
@@ -311,19 +315,43 @@ impl Ramdisk {
         })
     }
 
+    /// Whether the machine has [booted early](super::early_boot), and no work has taken it yet.
+    /// After a restore, the machine can have been deployed since.
+    #[must_use]
+    pub fn is_early(node: &NodeRecord) -> bool {
+        use ProvisionState::{Available, Manageable};
+        matches!(node.provision_state, Available | Manageable)
+            && node.driver_internal_info.text().contains(EARLY)
+            && Self::of(node).is_some_and(|one| one.early_mode().is_some() && !one.boot.is_restored)
+    }
+
+    /// Returns the boot mode, if this was an early boot.
+    #[must_use]
+    pub const fn early_mode(&self) -> Option<BootMode> {
+        self.boot.early_mode
+    }
+
+    /// Whether an agent may look the node up.
+    #[must_use]
+    pub fn is_expected(node: &NodeRecord) -> bool {
+        allows_lookup(node.provision_state) || Self::is_early(node)
+    }
+
     /// Whether the node is waiting for the first heartbeat of a ramdisk that its machine boots.
     #[must_use]
     pub fn is_awaited(node: &NodeRecord) -> bool {
-        node.provision_state.is_waiting() && Self::of(node).is_some_and(|boot| boot.url.is_none())
+        let is_started =
+            node.provision_state.is_waiting() || Self::is_early(node) && !node.is_locked();
+        is_started && Self::of(node).is_some_and(|boot| boot.url.is_none())
     }
 
     /// Whether running work has begun a boot whose agent has sent no heartbeat yet. Unlike
-    /// [`Self::is_awaited`], this includes the restart of the machine. It parses no JSON, because
-    /// requests without a login call it for many nodes.
+    /// [`Self::is_awaited`], this includes the restart of the machine. It parses JSON only for an
+    /// early boot, because requests without a login call it for many nodes.
     #[must_use]
     pub fn is_booting(node: &NodeRecord) -> bool {
         let info = node.driver_internal_info.text();
-        allows_lookup(node.provision_state) && info.contains(BOOT) && !info.contains(URL)
+        info.contains(BOOT) && !info.contains(URL) && Self::is_expected(node)
     }
 
     /// Whether an agent of earlier work can still run in the machine: the boot has begun, but the
@@ -437,6 +465,11 @@ impl Ramdisk {
     /// Stores in `info` that its boot [serves any machine](Self::serves_any_machine).
     pub fn serve_any_machine(info: &mut Map<String, Value>) {
         Boot::edit(info, |boot| boot.serves_any_machine = true);
+    }
+
+    /// Stores in `info` that its boot is [early](Self::is_early).
+    pub fn record_early_boot(info: &mut Map<String, Value>, mode: BootMode) {
+        Boot::edit(info, |boot| boot.early_mode = Some(mode));
     }
 
     /// Stores the agent's heartbeat in `info`.

@@ -59,6 +59,7 @@ impl Initiator {
         match &node.intent {
             Some(intent) if matches!(intent.kind, IntentKind::Provision { .. }) => Self::Work,
             Some(intent) if matches!(intent.kind, IntentKind::Connect(_)) => Self::CleanUp,
+            Some(intent) if matches!(intent.kind, IntentKind::EarlyBoot(_)) => Self::Fleet,
             _ => node.lock_caller().into(),
         }
     }

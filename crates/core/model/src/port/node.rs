@@ -10,7 +10,7 @@ use crate::json::Json;
 use crate::level::Since;
 use crate::machine::{BmcCommand, Call, CallResponse, Coverage};
 use crate::node::edit::Refused;
-use crate::node::intent::{IntentKind, PasswordWork, Rewiring};
+use crate::node::intent::{EarlyBoot, IntentKind, PasswordWork, Rewiring};
 pub use crate::node::power::Caller;
 use crate::node::power::{PowerRequest, PowerState};
 use crate::node::provision::Verb;
@@ -85,6 +85,9 @@ pub enum NodeRequest {
     /// A user's request that takes the lock, with its row for the node history.
     #[serde(serialize_with = "Since::<4>::variant")]
     Attributed(Box<(UserAction, Self)>),
+    /// Begin or end an early boot.
+    #[serde(serialize_with = "Since::<9>::variant")]
+    EarlyBoot(EarlyBoot),
 }
 
 impl NodeRequest {
@@ -108,6 +111,7 @@ impl NodeRequest {
                 | Self::Command(_)
                 | Self::Connect(_)
                 | Self::Password(_)
+                | Self::EarlyBoot(_)
         )
     }
 
@@ -119,6 +123,7 @@ impl NodeRequest {
                 request.target() == PowerState::On
             }
             Self::Provision { verb, .. } => IntentKind::Provision { verb }.asks_for_start(),
+            Self::EarlyBoot(work) => work == EarlyBoot::Start,
             _ => false,
         }
     }

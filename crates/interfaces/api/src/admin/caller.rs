@@ -34,6 +34,7 @@ use baton_model::hardware::Provided;
 use baton_model::ids::{NodeId, RequestId, WallMs, parse_uuid};
 use baton_model::level::Feature;
 use baton_model::node::edit::{NodeEdit, Refused};
+use baton_model::node::intent::EarlyBoot;
 use baton_model::node::power::PowerRequest;
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
@@ -104,6 +105,10 @@ impl Equivalent {
         Some(match request {
             Request::Power(request, _) => power(*request),
             Request::EmergencyOff | Request::FenceOff => power(PowerRequest::Off),
+            Request::EarlyBoot(work) => {
+                let body = json!({"early_boot": *work == EarlyBoot::Start});
+                put("/nodes/{node}/states/provision", body)
+            }
             Request::Provision(verb, arguments) => put(
                 "/nodes/{node}/states/provision",
                 with(arguments, "target", target(*verb)),
@@ -314,6 +319,12 @@ impl Caller {
             Request::FenceOff => switch(PowerRequest::Off, Source::Fence).await?,
             Request::Provision(verb, arguments) => {
                 provision::change(cluster, call, target(verb), Arguments(arguments)).await?
+            }
+            Request::EarlyBoot(work) => {
+                let node = cluster.node(call).await?;
+                cluster
+                    .work(call, &node, NodeRequest::EarlyBoot(work))
+                    .await?;
             }
             Request::SetMaintenance(reason) => {
                 drop(maintenance::change(cluster, call, true, reason.as_deref()).await?)

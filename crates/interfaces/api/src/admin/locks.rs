@@ -77,6 +77,7 @@ pub(super) fn lock(
             IntentKind::Provision { verb } => verb.as_str(),
             IntentKind::Command(command) => command.operation(),
             IntentKind::Connect(_) => "connect to networks",
+            IntentKind::EarlyBoot(_) => "early boot",
             IntentKind::Password(PasswordWork::Check) => "log in",
             IntentKind::Password(PasswordWork::Set(_)) => "set password",
         }),

@@ -193,7 +193,7 @@ fn find(
             nodes.pop().ok_or_else(unknown)?
         }
     };
-    if cluster.options().restrict_lookup && !allows_lookup(node.provision_state) {
+    if cluster.options().restrict_lookup && !Ramdisk::is_expected(&node) {
         return Err(not_expected(&node));
     }
     Ok(node)
@@ -252,7 +252,7 @@ fn heartbeat_refusal(cluster: &Cluster, call: &Call, error: &ApiError) -> Option
     let token = arguments.opt_text("agent_token").ok().flatten();
     let reason = match &*error.text {
         _ if !token.is_some_and(|token| is_same(token, ramdisk.token())) => {
-            let is_restarting = ramdisk.url.is_none() && !node.provision_state.is_waiting();
+            let is_restarting = ramdisk.url.is_none() && !Ramdisk::is_awaited(&node);
             (!is_restarting).then_some(Reason::WrongToken)?
         }
         NO_TLS => Reason::NoTls,

@@ -354,7 +354,9 @@ impl NodeGateway for Owner {
                 | NodeRequest::Heartbeat(_)
                 | NodeRequest::Seen(_)
                 | NodeRequest::Observed(_) => Ok(NodeResponse::Accepted),
-                NodeRequest::Connect(_) | NodeRequest::IgnoreUpdate => Ok(NodeResponse::Done),
+                NodeRequest::Connect(_) | NodeRequest::IgnoreUpdate | NodeRequest::EarlyBoot(_) => {
+                    Ok(NodeResponse::Done)
+                }
                 NodeRequest::Password(work) => {
                     if let Some(run) = &mut *self.on_password.lock().expect("not poisoned") {
                         run(node, work);

@@ -15,6 +15,7 @@ use baton_model::env::Mono;
 use baton_model::ids::Ticket;
 use baton_model::machine::{BmcCommand, BmcError, Call, Delivery, PowerAction};
 use baton_model::node::boot;
+use baton_model::node::early_boot;
 use baton_model::node::edit::Refused;
 use baton_model::node::intent::BmcWrite;
 use baton_model::node::possible_stop;
@@ -197,7 +198,8 @@ impl Work {
         }
         ctx.contact.invalidate();
         if matches!(pending.command, BmcCommand::Power(_)) {
-            ctx.contact.switched_at = (!ctx.node.has_provision_lock()).then(|| ctx.now());
+            let has_new_token = ctx.node.has_provision_lock() || early_boot::has_lock(ctx.node);
+            ctx.contact.switched_at = (!has_new_token).then(|| ctx.now());
         }
         self.is_rebooting |= begins_reboot;
         self.repeat_stop_at = (pending.command == STOP).then(|| ctx.now() + STOP_SHOWS_WITHIN);

@@ -220,7 +220,7 @@ impl Checked {
         // An operator can rely on the order in which instances are replaced.
         let model_of = |one: &&Selected| if self.wanted.overwrite { 0 } else { one.model };
         let ordered = take_turns(machines.iter(), std::iter::empty(), model_of);
-        operation.keep(ordered.into_iter().map(|one| one.node));
+        operation.keep(ordered.iter().map(|one| one.node));
         if !self.is_dry_run {
             let check = times.image_checked(began, self.nodes.len());
             let nodes = self.nodes.iter().map(|node| node.id).collect();
@@ -254,7 +254,7 @@ impl Checked {
         let Some(mut settings) = self.rollout else {
             let mut kind = Deploy::new(wanted, caller.provided(), self.is_dry_run);
             if let Some(widened) = self.widened {
-                kind.widen(operation, Widening::new(self.at_once, widened, &machines));
+                kind.widen(operation, Widening::new(self.at_once, widened, &ordered));
             }
             return Ok(Prepared::ForClient(kind));
         };

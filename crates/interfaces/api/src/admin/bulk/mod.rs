@@ -37,6 +37,7 @@ use baton_model::precondition::Confirmation;
 use baton_model::state::ClusterState;
 use conductor_hosts::{spare_by_cards, spare_by_ports, spare_in_edit};
 use deploy::{Checked, Prepared};
+use futures_util::future::OptionFuture;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -365,6 +366,7 @@ pub(super) async fn run(
             let since = (!lacks_majority).then_some(requested);
             return without_majority::run(&caller, operation, nodes, arguments, since).await;
         }
+        let early_boots = (arguments.deploy.as_ref()).map(|kind| kind.boot_early(&operation));
         let each = operation.run_each(|node, runner| async move {
             tokio::select! {
                 biased;
@@ -372,7 +374,7 @@ pub(super) async fn run(
                 () = until_lost(admin), if action.is_emergency_stop() => Err(NO_MAJORITY.into()),
             }
         });
-        each.await;
+        tokio::join!(biased; each, OptionFuture::from(early_boots));
     });
     Ok(response)
 }

@@ -1,0 +1,128 @@
+//! Free machines boot their agents while the first machine of a deployment proves the image.
+
+use crate::support::{Dev, eventually, exchange, get, reaches};
+use serde_json::{Value, json};
+use std::io::Write as _;
+use std::net::TcpStream;
+use std::path::Path;
+
+const KEY: &str =
+    "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIH8fdzXMIXm2CKsgpwcdHQoxTj1TpmKBNI8yQYsmyQkE";
+
+/// Returns a site, and the names of its machines, which are off and have no system.
+fn site(data: &Path, step_ms: &str) -> (Dev, Vec<String>) {
+    let dev = Dev::start_with(4, data, &["--conductors=1", "--step-delay", step_ms]);
+    let names = Vec::from_iter(dev.nodes(1).into_keys());
+    for name in &names {
+        let path = format!("/v1/nodes/{name}/states/power");
+        dev.send(1, "PUT", &path, &json!({"target": "power off"}));
+    }
+    eventually("all machines to be off", || {
+        let is_off =
+            |node: &Value| node["power_state"] == "power off" && node["reservation"].is_null();
+        dev.nodes(1).values().all(is_off).then_some(())
+    });
+    (dev, names)
+}
+
+/// Returns the connection of the client, whose end interrupts a deployment without `detach`.
+fn deploy(dev: &Dev, query: &str, detach: bool) -> TcpStream {
+    let line = dev.line("image ");
+    let image = line.split_whitespace().last();
+    let deploy = json!({"image": image, "ssh_keys": [KEY], "detach": detach});
+    let body = json!({"select": "*", "at_once": 1, "deploy": deploy}).to_string();
+    let mut client = TcpStream::connect(("127.0.0.1", dev.admin(1))).unwrap();
+    let head = format!("POST /admin/v1/bulk/deploy{query} HTTP/1.1\r\nhost: 127.0.0.1");
+    let content = format!(
+        "content-type: application/json\r\ncontent-length: {}",
+        body.len()
+    );
+    write!(client, "{head}\r\n{content}\r\n\r\n{body}").unwrap();
+    client
+}
+
+fn waiting(dev: &Dev) -> Vec<String> {
+    let has_agent = |node: &Value| {
+        node["provision_state"] == "available"
+            && node["driver_internal_info"]["agent_url"].is_string()
+    };
+    let nodes = dev.nodes(1).into_iter();
+    Vec::from_iter(
+        nodes
+            .filter(|(_, node)| has_agent(node))
+            .map(|(name, _)| name),
+    )
+}
+
+fn of_machine(dev: &Dev, name: &str, part: &str) -> Value {
+    let path = format!("/v1/machines/{}/{part}", dev.machine(name)["machine"]);
+    get(dev.control(), &path).unwrap()
+}
+
+fn ramdisk_boots(dev: &Dev, name: &str) -> usize {
+    let activity = of_machine(dev, name, "activity?after=0").to_string();
+    activity.matches("agent-started").count()
+}
+
+#[test]
+#[ignore = "slow"]
+fn machines_wait_with_their_agents_and_boot_the_ramdisk_once() {
+    let data = tempfile::tempdir().unwrap();
+    let (dev, names) = site(data.path(), "8000");
+    let _client = deploy(&dev, "?widen=true", false);
+    let early = eventually("three agents", || {
+        Some(waiting(&dev)).filter(|all| all.len() == 3)
+    });
+    for name in &early {
+        assert_eq!(of_machine(&dev, name, "disk")["writes"], 0, "{name}");
+    }
+    for name in &names {
+        reaches(&dev, 1, name, "active");
+        assert_eq!(ramdisk_boots(&dev, name), 1, "{name}");
+        assert_eq!(of_machine(&dev, name, "disk")["writes"], 1, "{name}");
+    }
+    dev.stop();
+}
+
+#[test]
+#[ignore = "slow"]
+fn machines_whose_turn_does_not_come_are_switched_off_again() {
+    for detach in [false, true] {
+        let data = tempfile::tempdir().unwrap();
+        let (dev, _) = site(data.path(), "600000");
+        let client = deploy(&dev, "?widen=true", detach);
+        let early = eventually("three agents", || {
+            Some(waiting(&dev)).filter(|all| all.len() == 3)
+        });
+        if detach {
+            exchange(dev.admin(1), "POST", "/admin/v1/rollouts/1/pause", "").unwrap();
+        }
+        drop(client);
+        for name in &early {
+            eventually("the machine to be off", || {
+                (dev.machine(name)["power"] == "off").then_some(())
+            });
+            let node = reaches(&dev, 1, name, "available");
+            assert_eq!(node["power_state"], "power off");
+            assert_eq!(node["last_error"], Value::Null);
+            assert_eq!(node["instance_info"], json!({}));
+            assert_eq!(of_machine(&dev, name, "disk")["writes"], 0, "{name}");
+        }
+        dev.stop();
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn no_machine_boots_early_at_a_fixed_pace() {
+    let data = tempfile::tempdir().unwrap();
+    let (dev, names) = site(data.path(), "3000");
+    let _client = deploy(&dev, "", false);
+    eventually("the first image", || {
+        let has_image = |name: &&String| of_machine(&dev, name, "disk")["writes"] == 1;
+        names.iter().find(has_image)
+    });
+    let booted = names.iter().filter(|name| ramdisk_boots(&dev, name) > 0);
+    assert!(booted.count() <= 2);
+    dev.stop();
+}
