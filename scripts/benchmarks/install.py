@@ -34,6 +34,8 @@ CONDUCTORS = 3
 WAVE = 50
 # Personalities of the simulator. The machines of one model have consecutive numbers, as in racks.
 MODELS = ("generic", "idrac", "ilo", "supermicro")
+# A cleaning without steps takes one boot of the ramdisk.
+CLEANING_S_MAX = 900
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f"
 
 # Ironic's defaults, with iPXE and without Neutron. Each conductor has its own web server, and so its own link.
@@ -51,9 +53,11 @@ deploy_logs_local_path = {directory}/logs
 [service_catalog]
 endpoint_override = http://127.0.0.1:{api_port}
 [conductor]
+automated_clean = {fast_track}
 deploy_kernel = {origin}/kernel
 deploy_ramdisk = {origin}/ramdisk
 [deploy]
+fast_track = {fast_track}
 http_root = {directory}/http
 http_url = {http_url}
 [pxe]
@@ -66,13 +70,14 @@ instance_master_path = {directory}/{number}/masters
 Deploy = Callable[[], object]
 
 
-def limit_minutes(count: int) -> float:
-    """All machines at once, two boots, all links in use, and only the data is written."""
+def limit_minutes(count: int, runs_agent: bool) -> float:
+    """All machines at once, all links in use, and only the data is written."""
     each_s = count / CONDUCTORS / model.LINK_BYTES_PER_S
     image_s = each_s * (files.DIRECTORY / files.IMAGE).stat().st_size
     image_s = max(image_s, files.DATA_BYTES / model.DISK_BYTES_PER_S)
-    fixed_s = 2 * model.SELF_TEST_S + model.AGENT_START_S + model.BOOT_LOADER_S + model.SYSTEM_START_S
-    return (fixed_s + each_s * sum(files.BOOT_FILES.values()) + image_s) / 60
+    agent_s = model.SELF_TEST_S + each_s * sum(files.BOOT_FILES.values()) + model.AGENT_START_S
+    system_s = model.BOOT_LOADER_S + model.SELF_TEST_S + model.SYSTEM_START_S
+    return ((0 if runs_agent else agent_s) + image_s + system_s) / 60
 
 
 def for_each(count: int, work: Callable[[int], object]) -> None:
@@ -86,14 +91,22 @@ def enroll(api: Endpoint, farm: Farm, number: int) -> None:
     node["driver_info"] = farm.driver_info(farm.control.must("GET", f"/v1/machines/{number}"))
     port = {"node_uuid": api.must("POST", "/v1/nodes", node)["uuid"]}
     api.must("POST", "/v1/ports", port | {"address": f"02:5a:00:{number >> 8:02x}:{number & 255:02x}:01"})
+    api.must("PUT", f"{path}/states/provision", {"target": "manage"})
+    await_state(api, "manageable", number)
+    api.must("PUT", f"{path}/states/provision", {"target": "provide"})
 
-    def has_reached(state: str) -> bool:
-        found = api.must("GET", f"{path}?fields=provision_state,reservation")
+
+def await_state(api: Endpoint, state: str, number: int) -> None:
+    def has_reached() -> bool:
+        found = api.must("GET", f"/v1/nodes/m{number}?fields=provision_state,reservation")
         return (found["provision_state"], found["reservation"]) == (state, None)
 
-    for verb, state in (("manage", "manageable"), ("provide", "available")):
-        api.must("PUT", f"{path}/states/provision", {"target": verb})
-        until(f"m{number} is {state}", functools.partial(has_reached, state), every=0.2)
+    until(f"m{number} is {state}", has_reached, CLEANING_S_MAX, every=0.2)
+
+
+def provide_all(api: Endpoint, farm: Farm) -> None:
+    for_each(farm.count, functools.partial(enroll, api, farm))
+    for_each(farm.count, functools.partial(await_state, api, "available"))
 
 
 @contextlib.contextmanager
@@ -104,12 +117,15 @@ def baton_site(program: str, options: argparse.Namespace, origin: str, farm: Far
         "BATON__DEFAULT__FORCE_RAW_IMAGES": str(not options.qcow2).lower(),
         # As `baton setup` writes it.
         "BATON__CONDUCTOR__MAX_CONCURRENT_DEPLOY": "1000",
+        "BATON__CONDUCTOR__MAX_CONCURRENT_CLEAN": "1000",
+        "BATON__CONDUCTOR__AUTOMATED_CLEAN": str(options.fast_track).lower(),
+        "BATON__DEPLOY__FAST_TRACK": str(options.fast_track).lower(),
     }
     with contextlib.ExitStack() as stack:
         with mock.patch.dict(os.environ, settings):
             cluster = stack.enter_context(Cluster(program, 0, 0, 60, options.port, CONDUCTORS))
         first = cluster.conductors[0]
-        for_each(farm.count, functools.partial(enroll, first.api, farm))
+        provide_all(first.api, farm)
         key = pathlib.Path(cluster.data, "key.pub")
         key.write_text(KEY)
         command = [program, "deploy", "m*", f"--admin=127.0.0.1:{first.admin.port}", "--wait", f"--ssh-key={key}"]
@@ -133,9 +149,9 @@ def ironic_site(directory: pathlib.Path, options: argparse.Namespace, origin: st
     with contextlib.ExitStack() as stack:
         urls = [stack.enter_context(files.serving(directory / "http")) for _ in range(CONDUCTORS)]
         stack.callback(ironic.stop)
-        values = {"directory": directory, "origin": origin, "api_port": ironic.api.port}
+        values = {"directory": directory, "origin": origin, "api_port": ironic.api.port, "fast_track": options.fast_track}
         ironic.start({}, [IRONIC.format(number=number, http_url=url, **values) for number, url in enumerate(urls)])
-        for_each(farm.count, functools.partial(enroll, ironic.api, farm))
+        provide_all(ironic.api, farm)
         info = {"image_source": f"{origin}/{files.IMAGE}", "image_checksum": options.sha256}
 
         def begin(number: int) -> None:
@@ -199,7 +215,7 @@ async def install(program: str | None, count: int, options: argparse.Namespace) 
         assert machines.agent_cost
         return [
             Figure(f"{count:,} machines", minutes, "min"),
-            Figure(f"{count:,} machines, compared with the limit", minutes / limit_minutes(count), ""),
+            Figure(f"{count:,} machines, compared with the limit", minutes / limit_minutes(count, options.fast_track), ""),
             Figure(f"{count:,} machines, CPU of the real agent", machines.agent_cost.result(), "s"),
         ]
 
@@ -215,6 +231,7 @@ def main() -> int:
     parser.add_argument("--ironic", type=int, default=40, metavar="MACHINES", help="the size for Ironic; 0 omits it")
     parser.add_argument("--models", type=int, default=4, choices=range(1, 5), help="how many models the machines have")
     parser.add_argument("--at-once", type=int, metavar="MACHINES", help="that option of `baton deploy`")
+    parser.add_argument("--fast-track", action="store_true", help="free machines run the agent, as on a new site")
     parser.add_argument("--qcow2", action="store_true", help="set force_raw_images = false")
     parser.add_argument("--minutes", type=int, default=25, help="stop a run then, and calculate the rest")
     parser.add_argument("--port", type=int, default=7385, help="the first port of the conductors")
@@ -226,7 +243,7 @@ def main() -> int:
         signal.signal(number, signal.default_int_handler)
     options.sha256 = files.prepare()
     for count in options.machines:
-        print(f"the limit for {count:,} machines: {limit_minutes(count):.1f} min")
+        print(f"the limit for {count:,} machines: {limit_minutes(count, options.fast_track):.1f} min")
     others, passed = {}, True
     if options.ironic:
         others["Ironic 39"], passed = collect(

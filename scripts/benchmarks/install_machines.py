@@ -51,6 +51,10 @@ RESULTS: dict[str, Any] = {
         "deploy_steps": {"GenericHardwareManager": [WRITE_IMAGE]},
         "hardware_manager_version": {"generic_hardware_manager": "1.2"},
     },
+    "get_clean_steps": {
+        "clean_steps": {"GenericHardwareManager": []},
+        "hardware_manager_version": {"generic_hardware_manager": "1.2"},
+    },
     "get_partition_uuids": {"root uuid": "0x2ea4bdf1"},
     "get_hardware_info": {"interfaces": [], "disks": []},
 }

@@ -37,14 +37,15 @@ def patch(fields: dict[str, Any]) -> list[dict[str, Any]]:
     return [{"op": "add", "path": f"/{key}", "value": value} for key, value in fields.items()]
 
 
-def inspection(number: int, rng: random.Random) -> dict[str, Any]:
+def inspection(number: int, rng: random.Random, disks: int = 1) -> dict[str, Any]:
     """4 ports, and 60 KiB that differ between machines."""
     mac = number.to_bytes(4, "big").hex(":")
+    names = [f"/dev/sd{chr(ord('a') + at)}" for at in range(disks)]
     inventory = {
         "interfaces": [{"name": f"eth{n}", "mac_address": f"02:{mac}:0{n}", "has_carrier": True} for n in range(4)],
         "cpu": {"count": 64, "architecture": "x86_64"},
         "memory": {"physical_mb": 524288},
-        "disks": [{"name": "/dev/sda", "size": 1 << 40, "serial": rng.randbytes(8).hex()}],
+        "disks": [{"name": name, "size": 1 << 40, "serial": rng.randbytes(8).hex()} for name in names],
         "system_vendor": {"manufacturer": VENDOR, "serial_number": f"SIM{number:07}"},
     }
     return {"inventory": inventory, "parts": rng.randbytes(49 * 600).hex(" ", 49).split()}
@@ -69,10 +70,10 @@ def empty(number: int, bmc: dict[str, Any]) -> Requests:
     yield provision(number, "manage")
 
 
-def full(number: int, bmc: dict[str, Any], history: int) -> Requests:
+def full(number: int, bmc: dict[str, Any], history: int, disks: int = 1) -> Requests:
     """Discovery, verification, which reads the BIOS settings, rows of history, and a deployment."""
     rng = random.Random(number)
-    node = json.loads((yield "POST", "/v1/continue_inspection", inspection(number, rng)))["uuid"]
+    node = json.loads((yield "POST", "/v1/continue_inspection", inspection(number, rng, disks)))["uuid"]
     yield "PATCH", f"/v1/nodes/{node}", patch(bmc | identity(number) | {"properties/vendor": VENDOR})
     for target in ["manage", "provide"] * max(1, history // 2):
         yield provision(number, target)

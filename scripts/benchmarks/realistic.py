@@ -91,6 +91,7 @@ class Realistic(Cluster):
     # Rows of history and small edits for each node. Without rows, the records are empty.
     history = 0
     edits = 0
+    disks = 1
     # If not, the BMCs keep idle connections, and have no event streams.
     has_usual_bmcs = True
     # Whether the start waits for the first reads and the event streams.
@@ -204,7 +205,7 @@ class Realistic(Cluster):
             if number and number % PROGRESS_NODES == 0:
                 print(f"loading node {number:,}", flush=True)
             if loader.name(number) not in complete:
-                yield loader.full(number, bmc, self.history) if self.history else loader.empty(number, bmc)
+                yield loader.full(number, bmc, self.history, self.disks) if self.history else loader.empty(number, bmc)
 
     def load(self, conductor: Conductor) -> Iterator[Figure]:
         """Continues an interrupted load, if the data is kept."""
