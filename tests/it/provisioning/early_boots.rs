@@ -3,7 +3,7 @@
 use crate::support::{Dev, eventually, exchange, get, reaches};
 use serde_json::{Value, json};
 use std::io::Write as _;
-use std::net::TcpStream;
+use std::net::{Shutdown, TcpStream};
 use std::path::Path;
 
 const KEY: &str =
@@ -87,17 +87,26 @@ fn machines_wait_with_their_agents_and_boot_the_ramdisk_once() {
 #[test]
 #[ignore = "slow"]
 fn machines_whose_turn_does_not_come_are_switched_off_again() {
-    for detach in [false, true] {
+    for ending in ["disconnection", "cancellation", "pause"] {
         let data = tempfile::tempdir().unwrap();
         let (dev, _) = site(data.path(), "600000");
-        let client = deploy(&dev, "?widen=true", detach);
+        let client = deploy(&dev, "?widen=true", ending == "pause");
         let early = eventually("three agents", || {
             Some(waiting(&dev)).filter(|all| all.len() == 3)
         });
-        if detach {
-            exchange(dev.admin(1), "POST", "/admin/v1/rollouts/1/pause", "").unwrap();
+        let post = |path: &str| exchange(dev.admin(1), "POST", path, "").unwrap();
+        match ending {
+            "pause" => drop(post("/admin/v1/rollouts/1/pause")),
+            "cancellation" => {
+                let running = get(dev.admin(1), "/admin/v1/operations").unwrap();
+                let id = running["operations"][0]["id"].to_string();
+                post(&format!(
+                    "/admin/v1/operations/{}/cancel",
+                    id.trim_matches('"')
+                ));
+            }
+            _ => client.shutdown(Shutdown::Both).unwrap(),
         }
-        drop(client);
         for name in &early {
             eventually("the machine to be off", || {
                 (dev.machine(name)["power"] == "off").then_some(())

@@ -134,6 +134,29 @@ fn a_newer_request_or_a_maintenance_keeps_the_machine_on() {
 }
 
 #[test]
+fn a_takeover_in_a_maintenance_switches_nothing_off() {
+    let mut world = World::until(&waiting(), |world| world.machine.is_on());
+    world.set_maintenance(true);
+    world.take_over();
+    world.run_until(|world| !world.node().is_locked());
+    assert!(!world.node().unfinished.needs_bmc() && world.machine.is_on());
+    world.set_maintenance(false);
+    world.ends_in(Available);
+    assert!(!world.machine.is_on());
+}
+
+#[test]
+fn a_soft_power_off_that_is_ignored_leaves_no_machine_running() {
+    let mut world = World::until(&waiting(), boots);
+    let stop = power(PowerRequest::SoftOff, Caller::Operator);
+    assert_eq!(world.try_request(stop), Ok(()));
+    world.run_until(|world| world.node().is_locked());
+    assert!(world.node().unfinished.power.is_some());
+    world.ends_in(Available);
+    assert!(!world.machine.is_on());
+}
+
+#[test]
 fn a_machine_is_off_again_although_its_node_has_become_manageable() {
     let mut world = World::until(&waiting(), has_agent);
     assert_eq!(world.try_request(verb(Verb::Manage)), Ok(()));
@@ -153,6 +176,7 @@ fn a_restore_of_the_wait_stops_no_system_that_was_deployed_since() {
     assert_eq!(world.machine.system(world.node()), System::Disk);
     world.checker = None;
     world.restore(&backup);
+    assert!(Ramdisk::of(world.node()).is_none());
     world.deadline = end + WAIT_MAX;
     world.keep_busy(WAIT_MAX * 2);
     world.run_until(|world| world.now >= end);

@@ -62,6 +62,7 @@ use baton_model::port::volume::Volumes;
 use baton_model::port::work::WorkRules;
 use baton_model::secret::Secret;
 use baton_model::state::StateView;
+use baton_model::stored_inventory::stored_inventory;
 use baton_model::timeline::Entry;
 use hyper::{Request, Response};
 use networks::Neutron;
@@ -493,8 +494,7 @@ impl Inner {
         let attempt = attempt.map_err(ProvisionError::permanent)?;
         let (image, parameters) = (&attempt.image, &attempt.parameters);
         // A damaged inventory must not prevent the inspection that replaces it.
-        let inventory =
-            nic::stored_inventory(&self.records.state.copy(), node.id).unwrap_or_default();
+        let inventory = stored_inventory(&self.records.state.copy(), node.id).unwrap_or_default();
         let prepared = async {
             self.boots
                 .prepare(image, parameters, BootMethod::of(node))

@@ -75,6 +75,9 @@ pub struct DetailsQuery {
     /// Names or UUIDs, separated by commas.
     #[serde(default)]
     pub nodes: String,
+    /// Leaves out what only the last inspection knows, which is quicker.
+    #[serde(default)]
+    pub without_inventory: bool,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

@@ -33,8 +33,10 @@ pub(crate) fn of(
     old["chassis_uuid"] = json!(node.chassis_uuid.map(|id| id.to_string()));
     let reason = node.kept.get("protected_reason").unwrap_or_default();
     old["protected_reason"] = serde_json::from_str(reason).unwrap_or_default();
-    let ports = nic::ports(state, node.id);
-    let port = |id: &str| ports.iter().find(|(_, port)| port.id.to_string() == id);
+    let port = |id: &str| {
+        let mut ports = nic::ports(state, node.id).into_iter();
+        ports.find(|(_, port)| port.id.to_string() == id)
+    };
     let set = |path: &str, value: Value| json!([{"op": "add", "path": path, "value": value}]);
     let mut prefix = String::new();
     let patch = match request {

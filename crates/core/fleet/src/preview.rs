@@ -13,10 +13,11 @@ use crate::kinds::{Action, selector_names};
 use baton_admin_types::FailureCause;
 use baton_model::hardware::Provided;
 use baton_model::ids::WallMs;
-use baton_model::nic::stored_inventory;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::verdict::{self, Initiator, decide};
 use baton_model::state::ClusterState;
+use baton_model::stored_inventory::inventory_member;
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -117,7 +118,8 @@ impl Action {
         for node in nodes {
             if let Some(mut cause) = effect(node) {
                 if self != Self::Remove {
-                    let inspected = stored_inventory(state, node.id).unwrap_or_default();
+                    let disks = inventory_member(state, node.id, "disks");
+                    let inspected = Value::from_iter([("disks", disks)]);
                     let node = node.with_expected_remote_disks(state, &inspected);
                     cause = deploy::with_kept_disks(&cause, &node);
                 }

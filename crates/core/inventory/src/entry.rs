@@ -31,6 +31,15 @@ const NODE_FIELDS: &[&str] = &[
     "traits",
 ];
 
+/// Fields of a node that an entry can also give in other forms.
+const DRIVER_FIELDS: &[&str] = &[
+    "conductor_group",
+    "driver",
+    "driver_info",
+    "properties",
+    "resource_class",
+];
+
 const RAID: &str = "target_raid_config";
 
 /// Fields of a port that are passed on unchanged.
@@ -50,62 +59,84 @@ const PORT_FIELDS: &[&str] = &[
 /// Whether an entry can set this field of a node, apart from its name and UUID.
 #[must_use]
 pub fn is_setting(field: &str) -> bool {
-    NODE_FIELDS.contains(&field)
-        || field.ends_with("_interface")
-        || [
-            "conductor_group",
-            "driver",
-            "driver_info",
-            "properties",
-            "resource_class",
-        ]
-        .contains(&field)
+    NODE_FIELDS.contains(&field) || DRIVER_FIELDS.contains(&field) || field.ends_with("_interface")
 }
 
-/// Returns the entry that creates this node and these ports of the Bare Metal API on another site.
-/// It lacks the instance, the chassis, and each value that the API has masked.
+/// Returns the fields of a node that [`write_node`] needs, as the parameter `fields` of a list.
 #[must_use]
-pub fn write_entry(node: &Value, ports: &[Value], rack: Option<&str>) -> Value {
-    let copy = |record: &Value, is_wanted: fn(&str) -> bool| {
-        let mut fields = record.as_object().cloned().unwrap_or_default();
-        fields.retain(|key, value| is_wanted(key) && !value.is_null() && *value != "");
-        // An enrollment replaces these as a whole, so a part of one would delete the rest.
-        fields.retain(|key, value| {
-            !([RAID, "network_data"].contains(&key.as_str()) && value.to_string().contains(MASK))
-        });
-        for map in fields.values_mut().filter_map(Value::as_object_mut) {
-            map.retain(|_, value| !value.to_string().contains(MASK));
+pub fn exported_node_fields() -> String {
+    let interfaces = Slot::ALL.map(|slot| format!("{}_interface", slot.as_str()));
+    let named = [&["name", "uuid", RAID], NODE_FIELDS, DRIVER_FIELDS].concat();
+    format!("{},{}", named.join(","), interfaces.join(","))
+}
+
+/// Like [`exported_node_fields`], for [`write_port`].
+#[must_use]
+pub fn exported_port_fields() -> String {
+    format!("address,{}", PORT_FIELDS.join(","))
+}
+
+fn is_masked(value: &Value) -> bool {
+    match value {
+        Value::String(text) => text.contains(MASK),
+        Value::Array(items) => items.iter().any(is_masked),
+        Value::Object(fields) => {
+            (fields.iter()).any(|(key, one)| key.contains(MASK) || is_masked(one))
         }
-        fields.retain(|_, value| !value.as_object().is_some_and(Map::is_empty));
-        fields
-    };
-    let mut entry = copy(node, |key| match key {
+        _ => false,
+    }
+}
+
+/// Keeps the wanted fields of a record that have a value, without what the API has masked.
+fn settings(mut record: Object, is_wanted: fn(&str) -> bool) -> Object {
+    record.retain(|key, value| {
+        // An enrollment replaces these as a whole, so a part of one would delete the rest.
+        if !is_wanted(key) || [RAID, "network_data"].contains(&key.as_str()) && is_masked(value) {
+            return false;
+        }
+        if let Value::Object(fields) = value {
+            fields.retain(|_, value| !is_masked(value));
+            return !fields.is_empty();
+        }
+        !value.is_null() && *value != ""
+    });
+    record
+}
+
+/// Returns the entry that creates this port of the Bare Metal API on another site.
+#[must_use]
+pub fn write_port(port: Object) -> Value {
+    settings(port, |key| key == "address" || PORT_FIELDS.contains(&key)).into()
+}
+
+/// Returns the entry that creates this node of the Bare Metal API on another site, without its
+/// ports. It lacks the instance, the chassis, and each value that the API has masked. The second
+/// result names the settings that it lacks, apart from the password of the BMC.
+#[must_use]
+pub fn write_node(node: Object) -> (Object, Vec<String>) {
+    let mut keys = Vec::new();
+    for field in ["driver_info", "instance_info", "network_data", RAID] {
+        let all = node.get(field).and_then(Value::as_object).into_iter();
+        let is_setting = |key: &&String| {
+            (field != "instance_info" || *key == "root_device")
+                && !LOGIN_KEYS.contains(&key.as_str())
+        };
+        keys.extend(
+            all.flat_map(Map::keys)
+                .filter(is_setting)
+                .map(|key| (field, key.clone())),
+        );
+    }
+    let entry = settings(node, |key| match key {
         "name" | "uuid" | RAID => true,
         "instance_info" | "chassis_uuid" => false,
         _ => is_setting(key),
     });
-    let ports = ports
-        .iter()
-        .map(|port| copy(port, |key| key == "address" || PORT_FIELDS.contains(&key)));
-    entry.insert("ports".into(), ports.collect());
-    entry.extend(rack.map(|rack| ("rack".into(), rack.into())));
-    entry.into()
-}
-
-/// Names the settings of a node that its entry lacks, apart from the password of the BMC.
-#[must_use]
-pub fn omitted_settings(node: &Value, entry: &Value) -> Vec<String> {
-    let mut omitted = Vec::new();
-    for field in ["driver_info", "instance_info", "network_data", RAID] {
-        for key in node[field].as_object().into_iter().flat_map(Map::keys) {
-            let is_setting = field != "instance_info" || key == "root_device";
-            if is_setting && !LOGIN_KEYS.contains(&key.as_str()) && entry[field].get(key).is_none()
-            {
-                omitted.push(format!("{field}/{key}"));
-            }
-        }
-    }
-    omitted
+    keys.retain(|(field, key)| entry.get(*field).and_then(|one| one.get(key)).is_none());
+    let omitted = keys
+        .into_iter()
+        .map(|(field, key)| format!("{field}/{key}"));
+    (entry, omitted.collect())
 }
 
 /// The prefixes of the keys in `driver_info` that describe a BMC, the preferred one first.

@@ -25,7 +25,7 @@ pub mod user_data;
 mod xlsx;
 
 pub use delimited::{write_csv, write_csv_with_numbers};
-pub use entry::{is_setting, omitted_settings, write_entry};
+pub use entry::{exported_node_fields, exported_port_fields, is_setting, write_node, write_port};
 pub use list::{FILE_BYTES_MAX, FileError, Inventory, ROWS_MAX};
 pub use machine::{Bmc, Machine, NamedDisk, Place, Protocol, Row, StaticAddress};
 

@@ -48,6 +48,7 @@ pub mod session;
 pub mod settings;
 mod shared_map;
 pub mod state;
+pub mod stored_inventory;
 pub mod text;
 pub mod throttle;
 pub mod timeline;

@@ -9,11 +9,11 @@ use crate::ids::NodeId;
 use crate::inspection::cards::booted_from;
 use crate::inspection::subnet::is_in;
 use crate::json::member;
-use crate::large::Unreadable;
 use crate::machine::{SystemPort, is_mac};
 use crate::node::record::NodeRecord;
 use crate::object::{Kind, Object};
 use crate::state::ClusterState;
+use crate::stored_inventory::inventory_member;
 use crate::url::Url;
 use serde_json::Value;
 use std::net::IpAddr;
@@ -31,21 +31,6 @@ fn mac_of(interface: &Value) -> Option<String> {
 
 fn interfaces(inventory: &Value) -> impl Iterator<Item = &Value> {
     inventory["interfaces"].as_array().into_iter().flatten()
-}
-
-/// Returns the inventory of the last inspection, or null. This can read the disk, so `state`
-/// should be a copy.
-///
-/// # Errors
-/// If the inventory is damaged.
-pub fn stored_inventory(state: &ClusterState, node: NodeId) -> Result<Value, Unreadable> {
-    let Some(stored) = state.objects().get(Kind::Inventory, node.0) else {
-        return Ok(Value::Null);
-    };
-    // `plugin_data` can be much larger.
-    let body = stored.load_body()?;
-    let inventory = member(body.text(), "inventory").and_then(|text| text.parse().ok());
-    Ok(inventory.unwrap_or_default())
 }
 
 fn host_interfaces(state: &ClusterState, node: NodeId) -> Vec<String> {
@@ -76,7 +61,7 @@ pub fn ports(state: &ClusterState, node: NodeId) -> Vec<(String, &Arc<Object>)> 
     let ignored = host_interfaces(state, node);
     let all = state.objects().of_node(node, Kind::Port, None);
     all.filter_map(|port| {
-        let mac = port.fields().get("address")?.as_str()?.to_owned();
+        let mac: String = serde_json::from_str(member(port.json().text(), "address")?).ok()?;
         (!ignored.contains(&mac)).then_some((mac, port))
     })
     .collect()
@@ -85,15 +70,17 @@ pub fn ports(state: &ClusterState, node: NodeId) -> Vec<(String, &Arc<Object>)> 
 /// Whether the last inspection has seen a network interface, even if another node has its port.
 #[must_use]
 pub fn was_any_found(state: &ClusterState, node: NodeId) -> bool {
-    let inventory = stored_inventory(state, node).unwrap_or_default();
-    interfaces(&inventory).any(|one| !is_host_interface(one))
+    let found = inventory_member(state, node, "interfaces");
+    let mut all = found.as_array().into_iter().flatten();
+    all.any(|one| !is_host_interface(one))
 }
 
 /// Returns the MAC addresses that the last inspection has seen, without links to the BMC.
 #[must_use]
 pub fn inspected_macs(state: &ClusterState, node: NodeId) -> Vec<String> {
-    let inventory = stored_inventory(state, node).unwrap_or_default();
-    let cards = interfaces(&inventory).filter(|one| !is_host_interface(one));
+    let found = inventory_member(state, node, "interfaces");
+    let all = found.as_array().into_iter().flatten();
+    let cards = all.filter(|one| !is_host_interface(one));
     cards.filter_map(mac_of).collect()
 }
 
@@ -124,14 +111,14 @@ pub fn normalized(mac: &str) -> String {
 /// does not count, because its card may have been replaced.
 #[must_use]
 pub fn named(state: &ClusterState, node: &NodeRecord) -> Option<String> {
-    let (extra, ports) = (extra(node), ports(state, node.id));
+    let extra = extra(node);
     let names = [&extra["static_address"]["mac"], &extra[NAMED_MAC]];
     let mut names = names.into_iter().filter_map(Value::as_str).map(normalized);
-    names.find(|name| ports.iter().any(|(mac, _)| mac == name))
+    names.find(|name| ports(state, node.id).iter().any(|(mac, _)| mac == name))
 }
 
 fn is_pxe_enabled(port: &Object) -> bool {
-    port.fields().get("pxe_enabled") != Some(&Value::Bool(false))
+    member(port.json().text(), "pxe_enabled") != Some("false")
 }
 
 /// Returns the port that most likely reaches the network, by the records and an `inventory`.

@@ -8,6 +8,7 @@
 
 mod attribute;
 mod bmc_index;
+mod disk_index;
 mod power_index;
 
 pub use attribute::{Attribute, AttributeKey};
@@ -29,6 +30,7 @@ use crate::rollout::{self, Rollout, Rollouts};
 use crate::shared_map::{SharedMap, SharedSet};
 use attribute::AttributeIndex;
 use bmc_index::BmcIndex;
+use disk_index::DiskIndex;
 use power_index::PowerIndex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -151,7 +153,7 @@ impl Stored {
 #[derive(Clone, Default, Debug, PartialEq, Eq)]
 pub struct ClusterState {
     nodes: SharedMap<NodeId, Arc<NodeRecord>>,
-    conductors: Conductors,
+    conductors: Arc<Conductors>,
     outbox: SharedMap<Uuid, OutboxEvent>,
     replies: SharedMap<(ConductorId, u64), Replied>,
     objects: Objects,
@@ -174,6 +176,7 @@ pub struct ClusterState {
     /// The nodes in a provision state in which a deploy agent can run.
     expecting_agents: SharedSet<NodeId>,
     bmcs: BmcIndex,
+    disks: DiskIndex,
     /// Parent and child.
     by_parent: SharedSet<(NodeId, NodeId)>,
     attributes: AttributeIndex,
@@ -304,7 +307,7 @@ impl ClusterState {
 
     /// All conductors.
     #[must_use]
-    pub const fn conductors(&self) -> &Conductors {
+    pub fn conductors(&self) -> &Conductors {
         &self.conductors
     }
 
@@ -474,7 +477,7 @@ impl ClusterState {
     /// Every stored record as it is now. The feature level is first, because it decides how a
     /// receiver stores the others. They follow in key order.
     pub fn all_stored(&self) -> impl Iterator<Item = Stored> + use<> {
-        let conductors = self.conductors.clone().into_iter();
+        let conductors = Conductors::clone(&self.conductors).into_iter();
         let conductors = conductors.map(|(id, record)| Stored::Conductor(id, record));
         let nodes = self.nodes.cloned_values().map(Stored::Node);
         let outbox = self.outbox.cloned_values().map(Stored::Outbox);
@@ -563,6 +566,7 @@ impl ClusterState {
         let [from, to] = both.map(|node| allows_lookup(node?.provision_state).then_some(id));
         self.expecting_agents.rekey(from, to, ());
         self.bmcs.replace(old, new);
+        self.disks.replace(old, new);
         if let Some(new) = new {
             *self.by_state.entry(new.provision_state).or_default() += 1;
         }
@@ -579,11 +583,11 @@ impl ClusterState {
     }
 
     pub(crate) fn put_conductor(&mut self, id: ConductorId, record: ConductorRecord) {
-        self.conductors.insert(id, record);
+        Arc::make_mut(&mut self.conductors).insert(id, record);
     }
 
     pub(crate) fn remove_conductor(&mut self, id: ConductorId) {
-        self.conductors.remove(&id);
+        Arc::make_mut(&mut self.conductors).remove(&id);
     }
 
     pub(crate) fn set_drained(&mut self, host: &str, since: Option<WallMs>) {

@@ -45,12 +45,19 @@ pub fn is_printable(character: char) -> bool {
         && !matches!(character, '\u{2028}'..='\u{202E}' | '\u{2066}'..='\u{2069}')
 }
 
+/// Whether a text has only printable ASCII and line feeds. Without an early end, the compiler checks
+/// many bytes at once.
+fn is_plain(text: &str) -> bool {
+    let is_plain = |byte: u8| matches!(byte, b' '..=b'~' | b'\n');
+    text.bytes().fold(true, |all, byte| all & is_plain(byte))
+}
+
 /// Replaces each character that is not printable by `\uXXXX`, except line feed and tab. A JSON or
 /// TOML text keeps its meaning, because both formats understand this escape.
 #[must_use]
 pub fn for_terminal(text: &str) -> Cow<'_, str> {
     let is_safe = |character: char| is_printable(character) || matches!(character, '\n' | '\t');
-    if text.chars().all(is_safe) {
+    if is_plain(text) || text.chars().all(is_safe) {
         return text.into();
     }
     let mut safe = String::with_capacity(text.len());
@@ -69,6 +76,9 @@ pub fn for_terminal(text: &str) -> Cow<'_, str> {
 /// allowed length.
 #[must_use]
 pub fn one_line(text: &str, chars_max: usize) -> String {
+    if text.len() <= chars_max && text.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return text.to_owned();
+    }
     let words = text.split(|character: char| character.is_whitespace() || !is_printable(character));
     let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
     let line = words.join(" ");

@@ -282,6 +282,18 @@ impl Client {
         path: &str,
         body: Option<Value>,
     ) -> Result<(u16, Value), ClientError> {
+        let read = |response: HttpResponse| Ok((response.status, response.json()?));
+        self.send_and_read(method, path, body, read).await
+    }
+
+    /// Like `send`, with another parser of the response.
+    pub(crate) async fn send_and_read<T>(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<Value>,
+        read: impl FnOnce(HttpResponse) -> serde_json::Result<T>,
+    ) -> Result<T, ClientError> {
         let request = self.request(&method, path, &body.unwrap_or_default())?;
         let exchange = async {
             let response = Box::pin(self.exchange(request)).await?;
@@ -293,7 +305,7 @@ impl Client {
                 self.observer_noted
                     .call_once(|| output::print_error(OBSERVING));
             }
-            Ok::<_, Cause>((response.status, response.json()?))
+            Ok::<_, Cause>(read(response)?)
         };
         // The error message omits the query of the URL, because the query can contain a signature.
         let place = path.split('?').next().unwrap_or_default();

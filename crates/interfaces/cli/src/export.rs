@@ -1,13 +1,13 @@
 //! `baton nodes`: prints nodes as a table, JSON, CSV or an Ansible inventory.
 
 use super::args::{AdminArgs, FormatArgs, names};
+use super::inventory_export::{pretty, warn_of_omitted};
 use super::nodes::{self, Node};
 use super::status::{columns, display_text};
 use super::{AdminClient, ClientError, with_query};
 use crate::args::selector;
 use baton_admin_types as wire;
 use baton_admin_types::Impact;
-use baton_terminal::output;
 use clap::ValueEnum;
 use clap::builder::{NonEmptyStringValueParser, PossibleValue, TypedValueParser};
 use clap_complete::engine::ArgValueCompleter;
@@ -103,7 +103,7 @@ impl Fact {
         name.map_or_else(String::new, |name| name.get_name().replace('-', "_"))
     }
 
-    /// Whether it takes the details of a node, for which the conductor parses its inventory.
+    /// Whether it takes the details of a node.
     const fn needs_details(self) -> bool {
         !matches!(
             self,
@@ -113,6 +113,14 @@ impl Fact {
                 | Self::Maintenance
                 | Self::Conductor
                 | Self::Rack
+        )
+    }
+
+    /// Whether the conductor must read the node's inventory for it.
+    const fn needs_inventory(self) -> bool {
+        matches!(
+            self,
+            Self::Model | Self::Serial | Self::Cpus | Self::MemoryMb | Self::Disks
         )
     }
 
@@ -298,14 +306,14 @@ fn yaml(value: &Value) -> String {
         }
         _ => return value.to_string(),
     };
-    let escape = |letter: char| match letter {
-        ' '..='~' if !matches!(letter, '"' | '\\') => letter.to_string(),
-        _ => format!("\\U{:08x}", u32::from(letter)),
-    };
-    format!(
-        "!unsafe \"{}\"",
-        text.chars().map(escape).collect::<String>()
-    )
+    let mut quoted = "!unsafe \"".to_owned();
+    for letter in text.chars() {
+        match letter {
+            ' '..='~' if !matches!(letter, '"' | '\\') => quoted.push(letter),
+            _ => write!(quoted, "\\U{:08x}", u32::from(letter)).unwrap_or_default(),
+        }
+    }
+    quoted + "\""
 }
 
 /// Returns a text as part of the name of a variable or a group.
@@ -315,15 +323,16 @@ fn identifier(text: &str) -> String {
 
 fn ansible(rows: &[Row], chosen: &[Column]) -> String {
     let (mut text, mut groups) = ("all:\n  hosts:\n".to_owned(), BTreeMap::<_, String>::new());
+    let variable = |column: &Column| format!("baton_{}", identifier(&column.key()));
+    let variables = Vec::from_iter(chosen.iter().map(variable));
+    let groupings = [Fact::Rack, Fact::State].map(|column| (column, column.key()));
     for row in rows {
         let name = json!(row.0.name);
-        let address = Some(("ansible_host".to_owned(), Fact::Address.of(row)));
-        let facts = chosen.iter().map(|column| {
-            (
-                format!("baton_{}", identifier(&column.key())),
-                column.of(row),
-            )
-        });
+        let address = Some(("ansible_host", Fact::Address.of(row)));
+        let facts = variables
+            .iter()
+            .map(String::as_str)
+            .zip(chosen.iter().map(|one| one.of(row)));
         writeln!(text, "    {name}:").unwrap_or_default();
         for (key, value) in address
             .into_iter()
@@ -332,12 +341,10 @@ fn ansible(rows: &[Row], chosen: &[Column]) -> String {
         {
             writeln!(text, "      {key}: {}", yaml(&value)).unwrap_or_default();
         }
-        for column in [Fact::Rack, Fact::State] {
+        for (column, key) in &groupings {
             if let Value::String(value) = column.of(row) {
                 let word = identifier(&value);
-                let hosts = groups
-                    .entry(format!("{}_{word}", column.key()))
-                    .or_default();
+                let hosts = groups.entry(format!("{key}_{word}")).or_default();
                 writeln!(hosts, "    {name}:").unwrap_or_default();
             }
         }
@@ -346,21 +353,6 @@ fn ansible(rows: &[Row], chosen: &[Column]) -> String {
         write!(text, "{group}:\n  hosts:\n{hosts}").unwrap_or_default();
     }
     text
-}
-
-/// Warns once of each setting that an export lacks. `omitted` has those of each row.
-fn warn_of_omitted(rows: &[Row], omitted: Vec<Vec<String>>, advice: &str) {
-    let mut groups = BTreeMap::new();
-    for ((_, details), settings) in rows.iter().zip(omitted) {
-        for setting in settings {
-            groups.entry(setting).or_insert((0_usize, &details.name)).0 += 1;
-        }
-    }
-    for (setting, (count, first)) in groups {
-        output::warn(&format!(
-            "the export lacks `{setting}` for {count} of the nodes, such as {first}; {advice}"
-        ));
-    }
 }
 
 impl AdminClient {
@@ -388,63 +380,18 @@ impl AdminClient {
         }
     }
 
-    /// Returns at least the nodes of these rows, with their ports, by UUID.
-    async fn records_of(
-        &self,
-        rows: &[Row],
-    ) -> Result<HashMap<String, (Value, Vec<Value>)>, ClientError> {
-        /// Two requests for each of so many nodes take as long as the lists of a large fleet.
-        const SINGLE_NODES_MAX: usize = 200;
-        let (mut nodes, mut ports) = (Vec::new(), Vec::new());
-        if rows.len() > SINGLE_NODES_MAX {
-            nodes = self.list_all("nodes", "detail=true").await?;
-            ports = self.list_all("ports", "detail=true").await?;
-        } else {
-            for uuid in rows.iter().map(|(_, details)| &details.uuid) {
-                nodes.push(self.get(&format!("/v1/nodes/{uuid}")).await?);
-                let query = format!("detail=true&node={uuid}");
-                ports.extend(self.list_all("ports", &query).await?);
-            }
-        }
-        let with_uuid = |node: Value| Some((node["uuid"].as_str()?.to_owned(), (node, Vec::new())));
-        let mut records: HashMap<_, _> = nodes.into_iter().filter_map(with_uuid).collect();
-        for port in ports {
-            let owner = port["node_uuid"].as_str();
-            if let Some((_, own)) = owner.and_then(|uuid| records.get_mut(uuid)) {
-                own.push(port);
-            }
-        }
-        Ok(records)
-    }
-
-    /// Formats the whole records of nodes as an inventory file.
-    async fn full_inventory(&self, rows: &[Row]) -> Result<String, ClientError> {
-        let (mut nodes, mut omitted) = (Vec::new(), Vec::new());
-        let mut records = self.records_of(rows).await?;
-        for (_, details) in rows {
-            let deleted = || ClientError::new(format!("{} was deleted meanwhile", details.name));
-            let (node, ports) = records.remove(&details.uuid).ok_or_else(deleted)?;
-            if ports.iter().any(|port| !port["portgroup_uuid"].is_null()) {
-                output::warn(&format!(
-                    "{}: the export lacks its port groups",
-                    details.name
-                ));
-            }
-            let entry = baton_inventory::write_entry(&node, &ports, details.rack.as_deref());
-            omitted.push(baton_inventory::omitted_settings(&node, &entry));
-            nodes.push(entry);
-        }
-        warn_of_omitted(rows, omitted, "set it again on another site");
-        Ok(format!("{:#}", json!({"nodes": nodes})))
-    }
-
     /// Leaves out the nodes that were deleted meanwhile.
-    async fn with_details(&self, nodes: Vec<Node>) -> Result<Vec<Row>, ClientError> {
+    async fn with_details(
+        &self,
+        nodes: Vec<Node>,
+        needs_inventory: bool,
+    ) -> Result<Vec<Row>, ClientError> {
         let mut details = HashMap::new();
         for some in nodes.chunks(NAMES_AT_ONCE) {
             let names: Vec<&str> = some.iter().map(|node| node.name.as_str()).collect();
             let query = wire::DetailsQuery {
                 nodes: names.join(","),
+                without_inventory: !needs_inventory,
             };
             let found: wire::FleetDetails = self
                 .fetch(&with_query("/admin/v1/fleet/details", &query))
@@ -468,7 +415,11 @@ impl AdminClient {
             |column: &Column| matches!(column, Column::Fact(fact) if fact.needs_details());
         let rows = if chosen.is_empty() || format == Format::Ansible || chosen.iter().any(is_detail)
         {
-            self.with_details(nodes).await?
+            let is_inspected =
+                |one: &Column| matches!(one, Column::Fact(fact) if fact.needs_inventory());
+            let has_all = format == Format::Ansible && chosen.is_empty();
+            self.with_details(nodes, has_all || chosen.iter().any(is_inspected))
+                .await?
         } else {
             Vec::from_iter(
                 nodes
@@ -479,15 +430,20 @@ impl AdminClient {
         // Without the BMC, a file creates no nodes.
         if format == Format::Csv && (chosen.is_empty() || chosen.contains(&Column::Fact(Fact::Bmc)))
         {
-            let omitted = rows.iter().map(|(_, one)| one.further_settings.clone());
+            let omitted = rows
+                .iter()
+                .map(|(_, one)| (one, one.further_settings.clone()));
             let advice = "for another site, use `--format inventory`";
-            warn_of_omitted(&rows, omitted.collect(), advice);
+            warn_of_omitted(omitted, advice);
         }
         let keys: Vec<String> = chosen.iter().map(Column::key).collect();
         let values = |row| chosen.iter().map(move |column| column.of(row));
         let texts = |row| chosen.iter().map(move |column| column.text(row));
         let text = match format {
-            Format::Inventory if chosen.is_empty() => self.full_inventory(&rows).await?,
+            Format::Inventory if chosen.is_empty() => {
+                let details = Vec::from_iter(rows.iter().map(|(_, details)| details));
+                self.full_inventory(&details).await?
+            }
             Format::Inventory => return Err(ClientError::new("this format takes no --columns")),
             Format::Csv if chosen.is_empty() => inventory_file(&rows),
             Format::Csv => {
@@ -510,7 +466,7 @@ impl AdminClient {
                 let objects = rows
                     .iter()
                     .map(|row| Map::from_iter(keys.iter().cloned().zip(values(row))));
-                format!("{:#}", Value::from_iter(objects))
+                pretty(objects.map(Value::Object))
             }
             Format::Table => {
                 let shown =

@@ -23,6 +23,7 @@ mod enroll;
 mod export;
 pub mod fence;
 mod import;
+mod inventory_export;
 mod lifecycle;
 mod login;
 mod nodes;
@@ -61,7 +62,7 @@ use args::FormatArgs;
 use baton_admin_types as wire;
 use baton_config::Config;
 use baton_config::tls::authorities;
-use baton_http::{NoResponse, error_text};
+use baton_http::{HttpResponse, NoResponse, error_text};
 use baton_model::secret::Secret;
 use client::Client;
 use hyper::Method;
@@ -78,6 +79,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::Instant;
 use tokio::try_join;
+
+const UNREADABLE: &str = "could not read the response of the conductor";
 
 /// How long to wait for a conductor that leaves the cluster to hand over its nodes and exit: the
 /// default of `graceful_shutdown_timeout`, and as much again for the checks and the removal.
@@ -210,14 +213,16 @@ impl AdminClient {
         body: Option<Value>,
     ) -> Result<(u16, Value), ClientError> {
         let response = self.client.send(method, path, body).await;
-        response.map_err(|error| {
-            // After a timeout the server may well be running, and wait for something else.
-            let source = std::error::Error::source(&error);
-            match source.and_then(|source| source.downcast_ref()) {
-                Some(NoResponse::Timeout(_)) => error,
-                _ => ClientError::because(&self.unreachable_message)(error),
-            }
-        })
+        response.map_err(|error| self.unreachable(error))
+    }
+
+    fn unreachable(&self, error: ClientError) -> ClientError {
+        // After a timeout the server may well be running, and wait for something else.
+        let source = std::error::Error::source(&error);
+        match source.and_then(|source| source.downcast_ref()) {
+            Some(NoResponse::Timeout(_)) => error,
+            _ => ClientError::because(&self.unreachable_message)(error),
+        }
     }
 
     /// Sends a request whose response waits for a BMC.
@@ -273,7 +278,16 @@ impl AdminClient {
 
     /// Sends a `GET` to the admin API.
     async fn fetch<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
-        parse(&self.get(path).await?)
+        // The response can be large, so it is not parsed twice.
+        let read = |response: HttpResponse| match response.status {
+            200 => Ok(Ok(serde_json::from_slice(&response.body))),
+            status => Ok(Err((status, response.json()?))),
+        };
+        let response = self.client.send_and_read(Method::GET, path, None, read);
+        match response.await.map_err(|error| self.unreachable(error))? {
+            Ok(parsed) => parsed.map_err(ClientError::because(UNREADABLE)),
+            Err((status, body)) => parse(&self.checked(status, body)?),
+        }
     }
 
     /// Sends a `POST` to the admin API.
@@ -550,8 +564,7 @@ impl AdminClient {
 
 /// Reads a response of the admin API.
 fn parse<T: DeserializeOwned>(response: &Value) -> Result<T, ClientError> {
-    let what = "could not read the response of the conductor";
-    T::deserialize(response).map_err(ClientError::because(what))
+    T::deserialize(response).map_err(ClientError::because(UNREADABLE))
 }
 
 fn with_query(path: &str, query: &impl Serialize) -> String {

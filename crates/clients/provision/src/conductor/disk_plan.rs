@@ -10,9 +10,9 @@ use baton_model::hardware::root_device::choice::Choice;
 use baton_model::json::Json;
 use baton_model::level::Feature;
 use baton_model::machine::{Flow, ProvisionError};
-use baton_model::nic::stored_inventory;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::Progress;
+use baton_model::stored_inventory::stored_inventory;
 use serde_json::{Value, json};
 
 /// Returns the device in the result of `write_image`, which has it only in a sentence

@@ -9,9 +9,9 @@ use baton_model::disks::{self, AgentErasure, ERASE_STEP};
 use baton_model::hardware::root_device::choice::hints_in;
 use baton_model::json::Json;
 use baton_model::machine::{CallResponse, ProvisionError};
-use baton_model::nic::stored_inventory;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{IN_BAND, RAID_TARGET, name_of};
+use baton_model::stored_inventory::stored_inventory;
 use baton_model::text::one_line;
 use serde_json::{Value, json};
 

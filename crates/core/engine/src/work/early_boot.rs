@@ -18,8 +18,12 @@ use std::time::Duration;
 /// Allows for the boot files, a virtual medium and two power changes, as the clean-up does.
 const LIMIT: Duration = Duration::from_secs(600);
 
+/// A technician may need the machine as it is. The timeout then follows the maintenance.
 fn switch_off(node: &NodeRecord) -> Vec<NodeChange> {
-    early_boot::end(node, Some(PowerCleanup::Stop))
+    match node.maintenance {
+        true => Vec::new(),
+        false => early_boot::end(node, Some(PowerCleanup::Stop)),
+    }
 }
 
 impl WorkKind for EarlyBoot {
@@ -44,10 +48,6 @@ impl WorkKind for EarlyBoot {
 
     fn begin(&self, view: NodeView<'_>) -> Next {
         let node = view.node;
-        // A technician may need the machine as it is. The timeout follows the maintenance.
-        if node.maintenance && *self == Self::End {
-            return Next::Done(Vec::new());
-        }
         // After a takeover, the machine would ask the former conductor for its files. The
         // power-off of a parent would stop its children.
         if *self == Self::End || view.taken_over || view.context.has_children {

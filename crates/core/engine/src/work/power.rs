@@ -22,7 +22,7 @@ use baton_model::node::power::{Caller, FAILED, PowerCause, PowerRequest, PowerSt
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
-use baton_model::node::unfinished::{Suspended, Unfinished};
+use baton_model::node::unfinished::{PowerCleanup, Suspended, Unfinished};
 use baton_model::node::verdict::{self, MustBeOff};
 use baton_model::planted::planted;
 use std::time::Duration;
@@ -91,10 +91,13 @@ impl Power {
     }
 
     /// A machine that must be off gets no time for a shutdown, in which nothing else could repeat
-    /// its stop.
+    /// its stop. The exception is one that a cut could damage.
     fn plan(self, view: NodeView<'_>, seen: Option<PowerState>) -> Result<Vec<Action>, Refused> {
         let (request, timeout) = match self.request {
-            PowerRequest::SoftOff if view.context.must_be_off(view.node).stands() => {
+            PowerRequest::SoftOff
+                if view.context.must_be_off(view.node).stands()
+                    && verdict::decide_emergency(view.node).is_ok() =>
+            {
                 (PowerRequest::Off, None)
             }
             request => (request, self.timeout),
@@ -135,7 +138,9 @@ impl Power {
     fn interrupts(self, view: NodeView<'_>) -> Vec<NodeChange> {
         let node = view.node;
         if Ramdisk::is_early(node) && !self.is_by_sync() {
-            return early_boot::end(node, None);
+            // A machine ignores a soft power-off during its self-test.
+            let stops = self.request.target() == PowerState::Off;
+            return early_boot::end(node, stops.then_some(PowerCleanup::Stop));
         }
         // The request decides the power state, so cancel the power change of a pending clean-up.
         let mut left = Unfinished {

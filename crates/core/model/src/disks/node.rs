@@ -193,7 +193,7 @@ impl NodeRecord {
         }
     }
 
-    fn instances(&self) -> Instances {
+    pub(super) fn instances(&self) -> Instances {
         self.disks
             .as_ref()
             .map(|one| one.instances)
@@ -215,6 +215,12 @@ impl NodeRecord {
     #[must_use]
     pub fn remote_disks(&self) -> &[RemoteDisk] {
         self.disks.as_ref().map_or(&[], |disks| &disks.remote)
+    }
+
+    /// Returns the disks of this node that another machine must not write to, if it sees them.
+    pub(crate) fn shown_disks(&self) -> impl Iterator<Item = &SystemDisk> {
+        let remote = self.remote_disks().iter().map(|one| &one.disk);
+        remote.chain(self.system_disk())
     }
 
     /// Stores the remote disks of a boot.

@@ -9,10 +9,10 @@ use super::software_raid::{is_software, volumes};
 use crate::hardware::root_device::choice::{Hints, matches, names_one_disk};
 use crate::level::Feature;
 use crate::machine::DISK_BYTES_MIN;
-use crate::nic::stored_inventory;
 use crate::node::record::NodeRecord;
 use crate::object::Kind;
 use crate::state::ClusterState;
+use crate::stored_inventory::{inventory_text, stored_inventory};
 use serde_json::{Value, json};
 
 /// How many stored inspections one boot reads, which takes a fraction of a second. Each cleaning
@@ -100,11 +100,12 @@ impl<'a> RemoteDisks<'a> {
     /// Compares them with the remote disks and the system disks that other nodes have stored.
     #[must_use]
     pub fn compare_with_records(mut self, state: &ClusterState) -> Self {
-        let (id, is_due) = (self.node.id, !self.is_empty());
-        let others = state.nodes().take_while(|_| is_due);
-        for other in others.filter(|other| other.id != id) {
-            let shown = other.remote_disks().iter().map(|one| &one.disk);
-            for disk in shown.chain(other.system_disk()) {
+        let others = state.with_shown_disk(self.disks.iter().map(|one| &one.disk));
+        for other in others.into_iter().filter(|other| other.id != self.node.id) {
+            if self.disks.iter().all(|one| one.kept.is_some()) {
+                break;
+            }
+            for disk in other.shown_disks() {
                 self.mark(other, disk);
             }
         }
@@ -118,17 +119,16 @@ impl<'a> RemoteDisks<'a> {
         let mut others = Vec::from_iter(state.nodes());
         others.retain(|other| other.id != self.node.id && other.remote_disks().is_empty());
         others.sort_by_key(|other| !other.has_instance());
-        let inspected = (others.into_iter())
-            .filter_map(|other| Some((other, state.objects().get(Kind::Inventory, other.id.0)?)));
-        for (other, inspection) in inspected.take(INSPECTIONS_MAX) {
+        others.retain(|other| state.objects().get(Kind::Inventory, other.id.0).is_some());
+        for other in others.into_iter().take(INSPECTIONS_MAX) {
             if self.disks.iter().all(|one| one.kept.is_some()) {
                 break;
             }
-            let body = inspection.load_body().unwrap_or_default();
-            let has = |text: &str| !text.is_empty() && body.text().contains(text);
+            let inspected = inventory_text(state, other.id).unwrap_or_default();
+            let has = |text: &str| !text.is_empty() && inspected.contains(text);
             let mut own = self.disks.iter().map(|one| &one.disk);
             if own.any(|own| has(&own.wwn) || has(&own.disk.serial)) {
-                let inventory = stored_inventory(state, other.id).unwrap_or_default();
+                let inventory = inspected.parse().unwrap_or_default();
                 remote(&inventory).for_each(|entry| self.mark(other, &SystemDisk::of(entry)));
             }
         }

@@ -5,7 +5,7 @@ use super::array::OVERHEAD_BYTES_MAX;
 use super::count::{arrays, is_known, own};
 use super::lsblk::members;
 use super::node::{hints, is_skipped, skip_hints};
-use super::record::Disk;
+use super::record::{Disk, Instances};
 use super::software_raid::{is_software, may_name, volumes};
 use crate::node::record::NodeRecord;
 use serde_json::Value;
@@ -119,11 +119,11 @@ pub(super) fn find_root_volume<'a>(
 }
 
 /// Returns the volume that `raid_config` marks as the root, if nothing else says where the image
-/// goes. A system without a record is where the agent has put it, and the volume can have its data.
+/// goes. A present system can be on another disk, and the volume can then have its data.
 pub(super) fn marked_root_volume<'a>(node: &NodeRecord, inventory: &'a Value) -> Option<&'a Value> {
     let all = volumes(&node.raid_config);
     let root = all.iter().find(|one| one["is_root_volume"] == true)?;
-    if hints(node).is_some() || node.has_unrecorded_system() {
+    if hints(node).is_some() || node.instances() == Instances::Present {
         return None;
     }
     let volume = match is_software(root) {

@@ -165,14 +165,22 @@ fn with_known_members(node: &NodeRecord, wanted: &[Value], today: &[&Value]) -> 
     wanted.iter().map(identified).collect()
 }
 
-/// Returns the disks of the running arrays that have one of the `named` members, or the system.
+/// Returns the disks of the running arrays that have one of the `named` members. If all of these
+/// were replaced, the only array with the size of the system's counts.
 fn joined_disks<'a>(node: &NodeRecord, named: &[Value], inventory: &'a Value) -> Vec<&'a Value> {
     let is_named = |disk: &&Value| named.iter().any(|member| names(member, disk));
-    let of_array = |array: &Value| {
-        let has_system = node.system_array_bytes() == Some(Disk::of(array).size);
-        lsblk::members(inventory, array).filter(|all| has_system || all.iter().any(is_named))
-    };
-    arrays(inventory).filter_map(of_array).flatten().collect()
+    let of_arrays = arrays(inventory).filter_map(|array| lsblk::members(inventory, array));
+    let joined = Vec::from_iter(of_arrays.filter(|all| all.iter().any(is_named)).flatten());
+    let has_system = |array: &&Value| node.system_array_bytes() == Some(Disk::of(array).size);
+    let systems = Vec::from_iter(arrays(inventory).filter(has_system));
+    match systems[..] {
+        [only] if !disks(inventory).any(|disk| is_named(&disk)) => {
+            let members = lsblk::members(inventory, only).unwrap_or_default();
+            // Its disks have data, unless they have come since.
+            Vec::from_iter(members.into_iter().filter(|disk| !is_known(node, disk)))
+        }
+        _ => joined,
+    }
 }
 
 /// Puts another disk in the place of each member that is gone: one that has joined the array, else
@@ -385,6 +393,23 @@ mod tests {
             lsblk::add_lsblk(&mut today, &lines.join("\n"));
             let made = again(&mirror("AB"), "", known, &today);
             assert_eq!(made, Some(mirror(&format!("A{third}"))), "{known} {third}");
+        }
+    }
+
+    #[test]
+    fn a_data_mirror_with_the_size_of_the_system_gives_no_replacement() {
+        for (today, expected) in [("ACDN", Some("AN")), ("NCDM", Some("NM")), ("ACD", None)] {
+            let (mut node, mut today) = (NodeRecord::default(), inventory(today));
+            node.raid_config = mirror("AB");
+            let known = counted(&node, &inventory("ABCD"));
+            node.edit_disks(|disks| (disks.known, disks.system_array_bytes) = (known, Some(199)));
+            let disks = today["disks"].as_array_mut().unwrap();
+            disks.push(json!({"name": "/dev/md127", "size": 199}));
+            let lines = ["sdb", "sdc"].map(|disk| format!(r#"KNAME="md127" PKNAME="{disk}""#));
+            lsblk::add_lsblk(&mut today, &lines.join("\n"));
+            let made = software_raid(&node, &today);
+            let made = made.map(|all| with_software_raid(&node.raid_config, &all));
+            assert_eq!(made, expected.map(mirror));
         }
     }
 

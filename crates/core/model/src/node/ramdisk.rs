@@ -277,8 +277,12 @@ pub fn leave(node: &mut NodeRecord) {
     node.driver_internal_info = Json::from_map(&info);
 }
 
-/// Records that the state of the node's ramdisk, if there is one, comes from a backup.
+/// Records that the state of the node's ramdisk, if there is one, comes from a backup. An early
+/// boot ends without a command, because its machine can have been deployed since.
 pub(crate) fn mark_restored(node: &mut NodeRecord) {
+    if Ramdisk::is_early(node) {
+        leave(node);
+    }
     edit_boot(node, |boot| boot.is_restored = true);
 }
 
@@ -316,13 +320,12 @@ impl Ramdisk {
     }
 
     /// Whether the machine has [booted early](super::early_boot), and no work has taken it yet.
-    /// After a restore, the machine can have been deployed since.
     #[must_use]
     pub fn is_early(node: &NodeRecord) -> bool {
         use ProvisionState::{Available, Manageable};
         matches!(node.provision_state, Available | Manageable)
             && node.driver_internal_info.text().contains(EARLY)
-            && Self::of(node).is_some_and(|one| one.early_mode().is_some() && !one.boot.is_restored)
+            && Self::of(node).is_some_and(|one| one.early_mode().is_some())
     }
 
     /// Returns the boot mode, if this was an early boot.

@@ -6,6 +6,7 @@ use super::error::AdminError;
 use super::reported::Reported;
 use super::trouble::{Finding, findings};
 use super::typed::{JsonReply, JsonResult};
+use crate::cluster::scan::blocking;
 use crate::http::ident::parse_uuid;
 use crate::http::out::time;
 use axum::extract::{Query, State};
@@ -14,11 +15,10 @@ use baton_model::driver::BmcTarget;
 use baton_model::driver::redfish::SERVICE_ROOT;
 use baton_model::hardware::bmc_target;
 use baton_model::ids::NodeId;
-use baton_model::json::member;
 use baton_model::nic;
 use baton_model::node::record::NodeRecord;
-use baton_model::object::{Kind, Object};
 use baton_model::state::ClusterState;
+use baton_model::stored_inventory::{inventory_member, inventory_text};
 use baton_model::text::one_line;
 use baton_model::url::Url;
 use serde::Deserialize;
@@ -45,10 +45,8 @@ struct Inventory {
 
 impl Inventory {
     /// The list of problems names a damaged inventory, which is empty here.
-    fn of(stored: &Object) -> Self {
-        let read =
-            || serde_json::from_str(member(stored.load_body().ok()?.text(), "inventory")?).ok();
-        read().unwrap_or_default()
+    fn of(state: &ClusterState, node: NodeId) -> Self {
+        serde_json::from_str(&inventory_text(state, node).unwrap_or_default()).unwrap_or_default()
     }
 
     /// Returns the maker and the product. `maker` is used if the inventory names none.
@@ -64,8 +62,11 @@ impl Inventory {
 }
 
 /// Each is empty if the stored inventory lacks it.
-pub(super) fn model_and_serial(stored: &Object) -> [String; 2] {
-    let inventory = Inventory::of(stored);
+pub(super) fn model_and_serial(state: &ClusterState, node: NodeId) -> [String; 2] {
+    let inventory = Inventory {
+        system_vendor: inventory_member(state, node, "system_vendor"),
+        ..Inventory::default()
+    };
     let serial = text(&inventory.system_vendor["serial_number"]);
     [inventory.model(&Value::Null), serial].map(Option::unwrap_or_default)
 }
@@ -115,10 +116,9 @@ fn disks_of(node: &NodeRecord, inventory: &Inventory) -> Vec<wire::DiskDetails> 
 fn details(
     state: &ClusterState,
     node: &NodeRecord,
-    stored: Option<&Object>,
+    inventory: &Inventory,
     found: &[Finding<'_>],
 ) -> wire::Details {
-    let inventory = stored.map(Inventory::of).unwrap_or_default();
     let properties = Value::Object(node.properties.to_map());
     let vendor = &inventory.system_vendor;
     let model = inventory.model(&properties["vendor"]);
@@ -193,7 +193,7 @@ fn details(
         memory_mb: number(&properties["memory_mb"])
             .or_else(|| number(&inventory.memory["physical_mb"])),
         disk_bytes,
-        disks: disks_of(node, &inventory),
+        disks: disks_of(node, inventory),
         owner: node.owner.clone(),
         lessee: node.lessee.clone(),
         image: source.and_then(image_name),
@@ -221,12 +221,12 @@ pub(super) async fn list(
         None => state.node_by_name(ident),
     });
     let details = nodes.map(|node| {
-        let inventory = state.objects().get(Kind::Inventory, node.id.0);
+        let inventory = (!query.without_inventory).then(|| Inventory::of(&state, node.id));
         let found = findings(&state, node, &reported, now);
-        details(&state, node, inventory.map(AsRef::as_ref), &found)
+        details(&state, node, &inventory.unwrap_or_default(), &found)
     });
     Ok(JsonReply::of(&wire::FleetDetails {
-        nodes: details.collect(),
+        nodes: blocking(|| details.collect()),
     }))
 }
 
@@ -267,7 +267,7 @@ mod tests {
         ] {
             node.last_error = Some(error.into());
             assert_eq!(
-                details(&crate::empty_state(), &node, None, &[])
+                details(&crate::empty_state(), &node, &Inventory::default(), &[])
                     .error
                     .as_deref(),
                 Some(cause)
@@ -280,18 +280,17 @@ mod tests {
         let mut node = NodeRecord::new(NodeId::default(), "ipmi".into(), WallMs(0));
         let properties = r#"{"cpus": "16", "memory_mb": 0, "local_gb": 2, "vendor": "Acme"}"#;
         node.properties = Json::parse(properties).unwrap();
-        let found = details(&crate::empty_state(), &node, None, &[]);
+        let found = details(&crate::empty_state(), &node, &Inventory::default(), &[]);
         assert_eq!(found.model.as_deref(), Some("Acme"));
         assert_eq!((found.cpus, found.memory_mb), (Some(16), None));
         assert_eq!(found.disk_bytes, [2 << 30]);
 
-        let inventory = json!({"inventory": {
+        let inventory = json!({
             "system_vendor": {"product_name": "X100"}, "cpu": "unknown", "memory": {"physical_mb": 4096},
             "disks": [{"size": 480}, {"size": null}, {"size": 960}],
-        }});
-        let mut stored = Object::new(Kind::Inventory, node.id.0, WallMs(0));
-        stored.body = Json::parse(&inventory.to_string()).unwrap().into();
-        let found = details(&crate::empty_state(), &node, Some(&stored), &[]);
+        });
+        let inventory = Inventory::deserialize(inventory).unwrap();
+        let found = details(&crate::empty_state(), &node, &inventory, &[]);
         assert_eq!(found.model.as_deref(), Some("Acme X100"));
         assert_eq!((found.cpus, found.memory_mb), (Some(16), Some(4096)));
         assert_eq!(found.disk_bytes, [480, 960]);

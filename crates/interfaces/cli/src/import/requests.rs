@@ -36,18 +36,36 @@ impl AdminClient {
         collection: &str,
         query: &str,
     ) -> Result<Vec<Value>, ClientError> {
+        let mut all = Vec::new();
+        let listed = self.list_each(collection, query, |record| all.push(record));
+        listed.await.map(|()| all)
+    }
+
+    /// Like [`Self::list_all`], but keeps only one page in memory.
+    pub(crate) async fn list_each(
+        &self,
+        collection: &str,
+        query: &str,
+        mut on_record: impl FnMut(Value),
+    ) -> Result<(), ClientError> {
         let key = collection.rsplit('/').next().unwrap_or_default();
-        let (mut all, mut marker) = (Vec::new(), String::new());
+        let mut marker = String::new();
         loop {
-            let page = self
+            let mut page = self
                 .get(&format!("/v1/{collection}?{query}{marker}"))
                 .await?;
-            let records = list(&page[key]);
-            all.extend_from_slice(records);
             // The link in `next` is not followed, because a proxy can make its address wrong.
-            match records.last().and_then(|last| last["uuid"].as_str()) {
-                Some(last) if page["next"].is_string() => marker = format!("&marker={last}"),
-                _ => return Ok(all),
+            let last = list(&page[key])
+                .last()
+                .and_then(|last| last["uuid"].as_str());
+            let next = last.filter(|_| page["next"].is_string());
+            let next = next.map(|last| format!("&marker={last}"));
+            if let Some(Value::Array(records)) = page.get_mut(key) {
+                records.drain(..).for_each(&mut on_record);
+            }
+            match next {
+                Some(next) => marker = next,
+                None => return Ok(()),
             }
         }
     }

@@ -213,6 +213,22 @@ fn a_shutdown_that_hangs_does_not_hold_up_the_repetition() {
 }
 
 #[test]
+fn a_shutdown_cuts_no_power_while_the_bmc_may_write_firmware() {
+    let mut world = ignored(Lockout);
+    world.advance(MINUTE);
+    let left = Unfinished {
+        job: true,
+        ..Unfinished::default()
+    };
+    world.act(vec![NodeChange::Unfinished(left)]);
+    world.advance(MINUTE * 2);
+    world.commands.clear();
+    world.power(2, PowerRequest::SoftOff);
+    world.advance(SECOND * 15);
+    assert_eq!(world.commands, [BmcCommand::Power(PowerAction::SoftOff)]);
+}
+
+#[test]
 fn a_stop_that_begins_with_its_failure_is_repeated_at_once() {
     let mut world = running_with_redfish();
     world.obeys = false;

@@ -77,7 +77,7 @@ pub(crate) async fn run(
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        let is_running = pace.is_running();
+        let is_running = pace.is_running() && runner.backend.stop_reason().is_none();
         let is_over = |position: &mut usize| match pace.stage(*position) {
             Stage::Waiting => !is_running,
             stage => !stage.is_in_progress(),
@@ -93,7 +93,11 @@ pub(crate) async fn run(
         if !is_running && booted.is_empty() {
             return;
         }
-        let can_boot = |node: &NodeRecord| early_boot::is_possible(node, provided);
+        // Only the request of its deployment ends a possible stop.
+        let can_boot = |node: &NodeRecord| {
+            early_boot::is_possible(node, provided)
+                && runner.backend.state().read().possible_stop(node).is_none()
+        };
         if is_running
             && booted.iter().filter(|at| is_waiting(at)).count() < waiting_max
             && let Some(position) = rest.find(|at| is_waiting(at) && is(*at, &can_boot))

@@ -7,10 +7,10 @@ use super::network::Network;
 use super::raid::{self, Arrays};
 use super::{first_boot, fit, keep_data};
 use baton_model::disks::NEXT_IMAGE;
-use baton_model::nic::stored_inventory;
 use baton_model::node::record::NodeRecord;
 use baton_model::rollout::Deployment;
 use baton_model::state::ClusterState;
+use baton_model::stored_inventory::stored_inventory;
 use serde_json::{Map, Value};
 
 /// What a deployment does with one machine.
@@ -159,6 +159,7 @@ impl Plan {
         state: &ClusterState,
         node: &NodeRecord,
     ) -> Option<String> {
+        self.findings.first()?;
         let preview = Self::of_preview(state, node, self.keeps_data, self.arrays);
         let shown = preview.findings_without_request();
         let new = self

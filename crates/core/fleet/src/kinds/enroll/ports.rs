@@ -13,6 +13,7 @@ use baton_model::node::record::NodeRecord;
 use baton_model::object::vif::vif_of;
 use baton_model::object::{Kind, Object};
 use baton_model::state::ClusterState;
+use baton_model::stored_inventory::stored_inventory;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 
@@ -52,7 +53,7 @@ fn macs_in(inventory: &Value) -> BTreeSet<String> {
 
 /// Returns the MAC addresses that the last inspection has found.
 fn inspected_macs(state: &ClusterState, node: &NodeRecord) -> BTreeSet<String> {
-    macs_in(&nic::stored_inventory(state, node.id).unwrap_or_default())
+    macs_in(&stored_inventory(state, node.id).unwrap_or_default())
 }
 
 /// Returns the requests that create the ports of a row, or give them the fields of the row.

@@ -425,5 +425,9 @@ fn without_a_hint_or_a_system_the_image_goes_to_the_root_volume() {
         let today = format!("{today} sdc:C:100");
         let found = outcome(&node, work(Target::Usual), &today, "");
         assert_eq!(found, expected, "{volume} {today}");
+        // The small disk of a system was replaced.
+        record_first(&mut node, "sdc:GONE:100");
+        node.edit_disks(|disks| disks.instances = Instances::Present);
+        assert_eq!(outcome(&node, work(Target::Usual), &today, ""), "agent");
     }
 }

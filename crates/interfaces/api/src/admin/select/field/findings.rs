@@ -8,6 +8,7 @@ use baton_model::json::{Json, member, members};
 use baton_model::mask::{Audience, mask, may_hold_secret};
 use baton_model::object::{Kind, Object};
 use baton_model::state::ClusterState;
+use baton_model::stored_inventory::inventory_text;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -117,6 +118,13 @@ impl Findings {
         last_loaded: &LastLoaded,
     ) -> Option<Value> {
         let stored = state.objects().get(self.kind(), node.0)?;
+        let first = path.segments.first().map(String::as_str);
+        if matches!(self, Self::Inventory) && first != Some(GPUS) {
+            let text = inventory_text(state, node)
+                .ok()
+                .filter(|text| !text.is_empty())?;
+            return Some(descend(parse_part(&text, first, ""), &path.segments));
+        }
         let key = (node, Arc::clone(&path.text));
         let cache = || CACHE.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(entry) = cache().entries.get(&key)
@@ -136,8 +144,7 @@ impl Findings {
     fn extract(self, body: &str, segments: &[String]) -> Option<Value> {
         let first = segments.first().map(String::as_str);
         let part = match self {
-            Self::Inventory if first == Some(GPUS) => json!({ GPUS: gpus(body)? }),
-            Self::Inventory => parse_part(member(body, "inventory")?, first, ""),
+            Self::Inventory => json!({ GPUS: gpus(body)? }),
             Self::PluginData => parse_part(member(body, "plugin_data")?, first, ""),
             Self::Firmware => parse_part(body, first, "/current_version"),
             Self::Bios => parse_part(body, first, "/value"),
@@ -171,6 +178,8 @@ fn parse_part(object: &str, name: Option<&str>, pointer: &str) -> Value {
 /// Returns `VENDOR:DEVICE` for each GPU; `None` if the inspection has listed no PCI devices. The
 /// deploy agent reports those in `plugin_data`, and a BMC in the inventory.
 fn gpus(body: &str) -> Option<Vec<String>> {
+    // Searching is much faster than skipping the other members.
+    body.find(r#""pci_devices":"#)?;
     let listed_in = |part| member(member(body, part)?, "pci_devices");
     let listed = listed_in("plugin_data").or_else(|| listed_in("inventory"))?;
     let devices: Vec<Value> = serde_json::from_str(listed).ok()?;
