@@ -149,7 +149,12 @@ def ironic_site(directory: pathlib.Path, options: argparse.Namespace, origin: st
     with contextlib.ExitStack() as stack:
         urls = [stack.enter_context(files.serving(directory / "http")) for _ in range(CONDUCTORS)]
         stack.callback(ironic.stop)
-        values = {"directory": directory, "origin": origin, "api_port": ironic.api.port, "fast_track": options.fast_track}
+        values = {
+            "directory": directory,
+            "origin": origin,
+            "api_port": ironic.api.port,
+            "fast_track": options.fast_track,
+        }
         ironic.start({}, [IRONIC.format(number=number, http_url=url, **values) for number, url in enumerate(urls)])
         provide_all(ironic.api, farm)
         info = {"image_source": f"{origin}/{files.IMAGE}", "image_checksum": options.sha256}
@@ -215,7 +220,9 @@ async def install(program: str | None, count: int, options: argparse.Namespace) 
         assert machines.agent_cost
         return [
             Figure(f"{count:,} machines", minutes, "min"),
-            Figure(f"{count:,} machines, compared with the limit", minutes / limit_minutes(count, options.fast_track), ""),
+            Figure(
+                f"{count:,} machines, compared with the limit", minutes / limit_minutes(count, options.fast_track), ""
+            ),
             Figure(f"{count:,} machines, CPU of the real agent", machines.agent_cost.result(), "s"),
         ]
 

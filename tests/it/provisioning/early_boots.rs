@@ -31,13 +31,13 @@ fn deploy(dev: &Dev, query: &str, detach: bool) -> TcpStream {
     let image = line.split_whitespace().last();
     let deploy = json!({"image": image, "ssh_keys": [KEY], "detach": detach});
     let body = json!({"select": "*", "at_once": 1, "deploy": deploy}).to_string();
-    let mut client = TcpStream::connect(("127.0.0.1", dev.admin(1))).unwrap();
+    let mut client = TcpStream::connect(("127.0.0.1", dev.admin(1))).expect("the site responds");
     let head = format!("POST /admin/v1/bulk/deploy{query} HTTP/1.1\r\nhost: 127.0.0.1");
     let content = format!(
         "content-type: application/json\r\ncontent-length: {}",
         body.len()
     );
-    write!(client, "{head}\r\n{content}\r\n\r\n{body}").unwrap();
+    write!(client, "{head}\r\n{content}\r\n\r\n{body}").expect("the site responds");
     client
 }
 
@@ -56,7 +56,7 @@ fn waiting(dev: &Dev) -> Vec<String> {
 
 fn of_machine(dev: &Dev, name: &str, part: &str) -> Value {
     let path = format!("/v1/machines/{}/{part}", dev.machine(name)["machine"]);
-    get(dev.control(), &path).unwrap()
+    get(dev.control(), &path).expect("the site responds")
 }
 
 fn ramdisk_boots(dev: &Dev, name: &str) -> usize {

@@ -66,6 +66,7 @@ impl Allowed {
             }
             // With `automated_clean` off, as in `baton dev`, these verbs change no power state.
             "manage" | "provide" | "adopt" | "abort" | "unhold" => {}
+            "early boot" => self.add(&["power on", "power off"], &["on", "off"], 1),
             "inject nmi" => self.add(&["power diag"], &["nmi"], 1),
             _verb => {
                 let commands = POWER_COMMANDS;

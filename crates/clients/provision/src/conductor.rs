@@ -43,7 +43,6 @@ use baton_model::env::Env;
 use baton_model::hardware::DeployInterface;
 use baton_model::ids::{ConductorId, NodeId, RequestId};
 use baton_model::machine::{AgentCall, CallResponse, ProvisionCall, ProvisionError};
-use baton_model::nic;
 use baton_model::node::architecture;
 use baton_model::node::live::Source;
 use baton_model::node::provision::ProvisionState::{Deploying, WaitCallBack};

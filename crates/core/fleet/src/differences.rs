@@ -28,11 +28,7 @@ pub(crate) fn of(
     request: &Request,
     provided: Provided,
 ) -> Vec<String> {
-    let mut old = Value::Object(node_fields(node));
-    old["rack"] = json!(node.rack());
-    old["chassis_uuid"] = json!(node.chassis_uuid.map(|id| id.to_string()));
-    let reason = node.kept.get("protected_reason").unwrap_or_default();
-    old["protected_reason"] = serde_json::from_str(reason).unwrap_or_default();
+    let mut old = None;
     let port = |id: &str| {
         let mut ports = nic::ports(state, node.id).into_iter();
         ports.find(|(_, port)| port.id.to_string() == id)
@@ -46,18 +42,19 @@ pub(crate) fn of(
         Request::SetRaid(config) => set("/target_raid_config", config.clone()),
         Request::CreatePort(fields) => set("/port", json!(fields.get("address"))),
         Request::DeletePort(id) => {
-            old["port"] = json!(port(id).map(|(mac, _)| mac));
+            old = Some(json!({"port": port(id).map(|(mac, _)| mac)}));
             set("/port", Value::Null)
         }
         Request::PatchPort(id, patch) => {
             let Some((mac, port)) = port(id) else {
                 return Vec::new();
             };
-            (prefix, old) = (format!("ports/{mac}"), port_fields(port));
+            (prefix, old) = (format!("ports/{mac}"), Some(port_fields(port)));
             patch.clone()
         }
         _ => Value::Null,
     };
+    let mut old = old.unwrap_or_else(|| changed_fields(node, &patch));
     mask(&mut old, Audience::Reader);
     let mut lines = Vec::new();
     for change in patch.as_array().into_iter().flatten() {
@@ -88,6 +85,25 @@ pub(crate) fn of(
         lines.push("the interfaces become the defaults of the driver".to_owned());
     }
     lines
+}
+
+/// Returns the present values of the node's fields that a patch changes.
+fn changed_fields(node: &NodeRecord, patch: &Value) -> Value {
+    let changes = patch.as_array().into_iter().flatten();
+    let roots = Vec::from_iter(changes.filter_map(|one| one["path"].as_str()?.split('/').nth(1)));
+    let mut fields = node_fields(node, |name| roots.contains(&name));
+    for root in roots {
+        let value = match root {
+            "rack" => json!(node.rack()),
+            "chassis_uuid" => json!(node.chassis_uuid.map(|id| id.to_string())),
+            "protected_reason" => {
+                serde_json::from_str(node.kept.get(root).unwrap_or_default()).unwrap_or_default()
+            }
+            _ => continue,
+        };
+        fields.insert(root.to_owned(), value);
+    }
+    fields.into()
 }
 
 fn new_value(change: &Value) -> Option<&Value> {
@@ -130,6 +146,13 @@ fn side_effects(
     patch: &[Value],
     provided: Provided,
 ) -> Vec<String> {
+    let has_effects = |change: &Value| {
+        let path = change["path"].as_str().unwrap_or_default();
+        path.starts_with("/driver_info") || ["/owner", "/lessee"].contains(&path)
+    };
+    if !patch.iter().any(has_effects) {
+        return Vec::new();
+    }
     let stored = node.driver_info.to_map();
     let (mut info, mut set) = (stored.clone(), BTreeSet::new());
     for change in patch {

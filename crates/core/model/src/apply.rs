@@ -78,6 +78,7 @@ pub fn apply(
         user: None,
         changes: Vec::new(),
         made: 0,
+        keeps_history: true,
     };
     let reply = entry.run(proposal.command).unwrap_or_else(Reply::Refused);
     let replied = Replied {
@@ -98,6 +99,7 @@ pub fn apply(
 #[must_use]
 pub fn dry_run(mut copy: ClusterState, at: WallMs, command: Command) -> Reply {
     let mut entry = Entry::outside_the_log(&mut copy, at);
+    entry.keeps_history = false;
     entry.run(command).unwrap_or_else(Reply::Refused)
 }
 
@@ -124,6 +126,8 @@ struct Entry<'a> {
     /// The number of objects (records other than nodes) that this log entry has created so far. The
     /// count makes the serial number of each new object unique; see `next_serial`.
     made: u64,
+    /// A dry run writes no history, for which it would have to copy the indexes of all objects.
+    keeps_history: bool,
 }
 
 impl<'a> Entry<'a> {
@@ -136,6 +140,7 @@ impl<'a> Entry<'a> {
             user: None,
             changes: Vec::new(),
             made: 0,
+            keeps_history: true,
         }
     }
 }

@@ -130,7 +130,7 @@ pub fn expected_uuid(state: &ClusterState, node: &NodeRecord) -> Option<SystemUu
 /// Whether the node has a port that identifies its machine.
 #[must_use]
 pub fn has_port(state: &ClusterState, node: &NodeRecord) -> bool {
-    !crate::nic::ports(state, node.id).is_empty()
+    crate::nic::each_port(state, node.id).next().is_some()
 }
 
 /// Checks a node before any work but an inspection boots the ramdisk. A machine that boots from the

@@ -174,6 +174,9 @@ pub fn may_hold_secret(text: &str) -> bool {
 /// Whether a key, or a path such as `/driver_info/ipmi_password`, names a secret.
 #[must_use]
 pub fn is_secret_key(key: &str) -> bool {
+    if !may_hold_secret(key) {
+        return false;
+    }
     let lower = key.to_ascii_lowercase();
     SECRET_PARTS.iter().any(|part| lower.contains(part))
         || SECRET_KEYS.contains(&last_segment(key))

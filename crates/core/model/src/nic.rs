@@ -58,13 +58,20 @@ pub fn node_of<'a>(state: &'a ClusterState, mac: &str) -> Option<&'a Arc<NodeRec
 /// Returns the ports of a node with their MAC addresses, without links to the BMC.
 #[must_use]
 pub fn ports(state: &ClusterState, node: NodeId) -> Vec<(String, &Arc<Object>)> {
+    each_port(state, node).collect()
+}
+
+/// Like [`ports`], for a caller that needs only the first ones.
+pub fn each_port(
+    state: &ClusterState,
+    node: NodeId,
+) -> impl Iterator<Item = (String, &Arc<Object>)> {
     let ignored = host_interfaces(state, node);
     let all = state.objects().of_node(node, Kind::Port, None);
-    all.filter_map(|port| {
+    all.filter_map(move |port| {
         let mac: String = serde_json::from_str(member(port.json().text(), "address")?).ok()?;
         (!ignored.contains(&mac)).then_some((mac, port))
     })
-    .collect()
 }
 
 /// Whether the last inspection has seen a network interface, even if another node has its port.

@@ -306,7 +306,7 @@ fn yaml(value: &Value) -> String {
         }
         _ => return value.to_string(),
     };
-    let mut quoted = "!unsafe \"".to_owned();
+    let mut quoted = String::with_capacity(text.len() + 16) + "!unsafe \"";
     for letter in text.chars() {
         match letter {
             ' '..='~' if !matches!(letter, '"' | '\\') => quoted.push(letter),

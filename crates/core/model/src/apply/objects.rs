@@ -171,7 +171,7 @@ impl Entry<'_> {
     }
 
     fn put_history(&mut self, node: NodeId, rows: Vec<Object>) {
-        if rows.is_empty() {
+        if rows.is_empty() || !self.keeps_history {
             return;
         }
         for row in rows {
@@ -195,7 +195,7 @@ impl Entry<'_> {
         self.made = self.made.saturating_add(1);
         self.user = Some(action.user.clone());
         let reply = change(self)?;
-        if let Some(node) = self.state.node(action.node) {
+        if let Some(node) = self.state.node(action.node).filter(|_| self.keeps_history) {
             self.put_object(action.row(node, &self.state.host_of(self.by), self.at, serial));
             self.trim_history(action.node, true);
         }

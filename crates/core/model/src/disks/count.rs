@@ -31,18 +31,19 @@ impl Attachment {
     #[must_use]
     pub fn of(entry: &Value) -> Self {
         let text = |key: &str| entry[key].as_str().unwrap_or_default();
-        let link = text("by_path").rsplit('/').next().unwrap_or_default();
+        let name = text("name");
         let words = match text("tran") {
-            "" => Vec::from_iter(link.split('-')),
-            transport => vec![transport],
+            "" => text("by_path").rsplit('/').next().unwrap_or_default(),
+            transport => transport,
         };
-        if is_array(text("name")) {
+        let words = || words.split('-');
+        if is_array(name) {
             Self::Array
-        } else if REMOTE_NAMES.iter().any(|one| text("name").starts_with(one))
-            || words.iter().any(|word| REMOTE_TRANSPORTS.contains(word))
+        } else if REMOTE_NAMES.iter().any(|one| name.starts_with(one))
+            || words().any(|word| REMOTE_TRANSPORTS.contains(&word))
         {
             Self::Remote
-        } else if words.iter().any(|word| word.starts_with("usb")) {
+        } else if words().any(|word| word.starts_with("usb")) {
             Self::Removable
         } else {
             Self::Local

@@ -4,7 +4,7 @@ use super::record::is_array;
 use super::record::{DiskRecord, ErasureRecord, Instances, KeepReason, RemoteDisk, SystemDisk};
 use crate::hardware::DeployInterface;
 use crate::hardware::root_device::choice::{Hints, hints_in, matches};
-use crate::json::Json;
+use crate::json::{Json, member};
 use crate::machine::Flow;
 use crate::node::provision::ProvisionState::{
     Active, Adopting, Available, CleanHold, CleanWait, Cleaning, Deleting, DeployHold, Deploying,
@@ -37,7 +37,8 @@ pub(super) fn hints(node: &NodeRecord) -> Option<Hints> {
 
 /// The entries of `skip_block_devices`.
 pub(super) fn skip_hints(node: &NodeRecord) -> Vec<Hints> {
-    let Some(Value::Array(all)) = node.properties.to_map().remove("skip_block_devices") else {
+    let text = member(node.properties.text(), "skip_block_devices");
+    let Some(Ok(Value::Array(all))) = text.map(str::parse) else {
         return Vec::new();
     };
     all.iter().filter_map(Value::as_object).cloned().collect()

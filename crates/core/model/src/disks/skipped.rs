@@ -47,9 +47,12 @@ pub fn skips_no_raid(node: &NodeRecord, inventory: &Value) -> bool {
 /// Returns entries for `skip_block_devices` that match what the agent would not skip by itself:
 /// [`skipped_arrays`] with their partitions, and a disk that is named by its other link.
 pub(super) fn added_hints(node: &NodeRecord, inventory: &Value) -> Vec<Hints> {
+    let own = skip_hints(node);
+    if own.is_empty() {
+        return Vec::new();
+    }
     let names = skipped_arrays(node, inventory).into_iter().map(Disk::of);
     let names = names.flat_map(|array| [array.name.to_string(), format!("<in> {}p", array.name)]);
-    let own = skip_hints(node);
     let missed = disks(inventory).filter(|disk| own.iter().any(|one| has_other_link(disk, one)));
     let names = names.chain(missed.map(|disk| Disk::of(disk).name.into()));
     Vec::from_iter(names.map(|name| Hints::from_iter([("name".to_owned(), name.into())])))

@@ -18,67 +18,72 @@ const SHARD_CHARS_MAX: usize = 255;
 
 /// Returns the fields that rules can read, by their names in the API.
 #[must_use]
-pub fn of(node: &NodeRecord) -> Map<String, Value> {
+pub(super) fn of(node: &NodeRecord) -> Map<String, Value> {
+    wanted(node, |_| true)
+}
+
+/// Returns some of the fields that rules can read, by their names in the API.
+#[must_use]
+pub fn wanted(node: &NodeRecord, is_wanted: impl Fn(&str) -> bool) -> Map<String, Value> {
     let kept = |name: &str| serde_json::from_str::<Value>(node.kept.get(name)?).ok();
-    let named = [
-        ("uuid", json!(node.id)),
-        ("name", json!(node.name)),
-        ("driver", json!(node.driver)),
+    let named: &[(&str, &dyn Fn() -> Value)] = &[
+        ("uuid", &|| json!(node.id)),
+        ("name", &|| json!(node.name)),
+        ("driver", &|| json!(node.driver)),
         // Passwords are masked here. So any password that is not masked after the rules have run
         // was set by a rule.
-        (
-            "driver_info",
-            masked(&node.driver_info, Audience::Automation),
-        ),
-        (
-            "driver_internal_info",
-            node.driver_internal_info.to_map().into(),
-        ),
-        ("properties", node.properties.to_map().into()),
-        ("instance_info", node.instance_info.summary_map().into()),
-        ("raid_config", node.raid_config.to_map().into()),
-        (
-            "target_raid_config",
-            node.target_raid_config.to_map().into(),
-        ),
-        ("extra", kept("extra").unwrap_or_else(|| json!({}))),
-        (
-            "network_data",
-            kept("network_data").unwrap_or_else(|| json!({})),
-        ),
-        ("description", json!(kept("description"))),
-        ("shard", json!(kept("shard"))),
-        ("health", json!(kept("health"))),
-        ("instance_name", json!(kept("instance_name"))),
-        ("retired_reason", json!(kept("retired_reason"))),
-        ("traits", json!(node.traits)),
-        ("resource_class", json!(node.resource_class)),
-        ("conductor_group", json!(node.conductor_group)),
-        ("owner", json!(node.owner)),
-        ("lessee", json!(node.lessee)),
-        ("instance_uuid", json!(node.instance_uuid)),
-        ("parent_node", json!(node.parent_node)),
-        (
-            "power_state",
-            json!(node.power_state.map(|state| state.as_str())),
-        ),
-        ("provision_state", json!(node.provision_state.as_str())),
-        ("maintenance", json!(node.maintenance)),
-        ("maintenance_reason", json!(node.maintenance_reason)),
-        ("fault", json!(node.fault.map(|fault| fault.as_str()))),
-        ("automated_clean", json!(node.automated_clean)),
-        ("protected", json!(node.protected)),
-        ("retired", json!(node.retired)),
-        ("console_enabled", json!(node.console_enabled)),
-        ("disable_power_off", json!(node.disable_power_off)),
-        ("boot_mode", json!(node.boot_mode)),
-        ("secure_boot", json!(node.secure_boot)),
+        ("driver_info", &|| {
+            masked(&node.driver_info, Audience::Automation)
+        }),
+        ("driver_internal_info", &|| {
+            node.driver_internal_info.to_map().into()
+        }),
+        ("properties", &|| node.properties.to_map().into()),
+        ("instance_info", &|| node.instance_info.summary_map().into()),
+        ("raid_config", &|| node.raid_config.to_map().into()),
+        ("target_raid_config", &|| {
+            node.target_raid_config.to_map().into()
+        }),
+        ("extra", &|| kept("extra").unwrap_or_else(|| json!({}))),
+        ("network_data", &|| {
+            kept("network_data").unwrap_or_else(|| json!({}))
+        }),
+        ("description", &|| json!(kept("description"))),
+        ("shard", &|| json!(kept("shard"))),
+        ("health", &|| json!(kept("health"))),
+        ("instance_name", &|| json!(kept("instance_name"))),
+        ("retired_reason", &|| json!(kept("retired_reason"))),
+        ("traits", &|| json!(node.traits)),
+        ("resource_class", &|| json!(node.resource_class)),
+        ("conductor_group", &|| json!(node.conductor_group)),
+        ("owner", &|| json!(node.owner)),
+        ("lessee", &|| json!(node.lessee)),
+        ("instance_uuid", &|| json!(node.instance_uuid)),
+        ("parent_node", &|| json!(node.parent_node)),
+        ("power_state", &|| {
+            json!(node.power_state.map(|state| state.as_str()))
+        }),
+        ("provision_state", &|| json!(node.provision_state.as_str())),
+        ("maintenance", &|| json!(node.maintenance)),
+        ("maintenance_reason", &|| json!(node.maintenance_reason)),
+        ("fault", &|| json!(node.fault.map(|fault| fault.as_str()))),
+        ("automated_clean", &|| json!(node.automated_clean)),
+        ("protected", &|| json!(node.protected)),
+        ("retired", &|| json!(node.retired)),
+        ("console_enabled", &|| json!(node.console_enabled)),
+        ("disable_power_off", &|| json!(node.disable_power_off)),
+        ("boot_mode", &|| json!(node.boot_mode)),
+        ("secure_boot", &|| json!(node.secure_boot)),
     ];
-    let interfaces = Slot::ALL.map(|slot| (field_of(slot), json!(slot.of(&node.interfaces))));
-    let named = named
+    let named = named.iter().filter(|(name, _)| is_wanted(name));
+    let mut fields = Map::from_iter(named.map(|(name, value)| ((*name).to_owned(), value())));
+    for slot in Slot::ALL
         .into_iter()
-        .map(|(name, value)| (name.to_owned(), value));
-    named.chain(interfaces).collect()
+        .filter(|slot| is_wanted(&field_of(*slot)))
+    {
+        fields.insert(field_of(slot), json!(slot.of(&node.interfaces)));
+    }
+    fields
 }
 
 fn field_of(slot: Slot) -> String {

@@ -12,7 +12,7 @@ mod fields;
 mod pattern;
 mod template;
 
-pub use fields::of as node_fields;
+pub use fields::wanted as node_fields;
 
 use crate::command::PortEdit;
 use crate::hardware::Enabled;

@@ -98,9 +98,12 @@ pub(super) fn image_source(info: &Value) -> Option<&str> {
 }
 
 fn disks_of(node: &NodeRecord, inventory: &Inventory) -> Vec<wire::DiskDetails> {
-    let known = serde_json::json!(node.disks.as_ref().map(|disks| &disks.known));
     let inspected = inventory.disks.as_array().filter(|all| !all.is_empty());
-    let all = inspected.or(known.as_array()).into_iter().flatten();
+    let known = inspected
+        .is_none()
+        .then(|| serde_json::json!(node.known_disks()));
+    let all = inspected.or(known.as_ref().and_then(Value::as_array));
+    let all = all.into_iter().flatten();
     let disk = |disk: &Value| {
         Some(wire::DiskDetails {
             model: text(&disk["model"]),

@@ -16,7 +16,6 @@ use futures_util::{Stream, StreamExt as _};
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::json;
 use std::convert::Infallible;
 use std::marker::PhantomData;
 use std::ops::Deref;
@@ -30,6 +29,9 @@ const OCTET_STREAM: &str = "application/octet-stream";
 /// While there is nothing to report, an empty line is sent at this interval, so that the client
 /// does not time out.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
+
+/// Lines that are ready share one write to the socket. So many of them fill its buffer.
+const LINES_AT_ONCE: usize = 256;
 
 pub(super) type JsonResult<T> = Result<JsonReply<T>, AdminError>;
 
@@ -94,10 +96,9 @@ pub(super) struct Lines<T>(Body, PhantomData<T>);
 
 impl<T: Serialize + 'static> Lines<T> {
     pub(super) fn of(lines: impl Stream<Item = T> + Send + 'static) -> Self {
-        Self(
-            kept_alive(lines.map(|line| format!("{}\n", json!(line)))),
-            PhantomData,
-        )
+        let text = |line| serde_json::to_string(&line).unwrap_or_default() + "\n";
+        let parts = lines.map(text).ready_chunks(LINES_AT_ONCE);
+        Self(kept_alive(parts.map(|ready| ready.concat())), PhantomData)
     }
 }
 

@@ -30,7 +30,7 @@ use baton_model::ids::NodeId;
 use baton_model::json::Json;
 use baton_model::machine::{self, BmcCommand, CallResponse, PowerAction};
 use baton_model::node::edit::{NodeEdit, Refused};
-use baton_model::node::intent::Rewiring;
+use baton_model::node::intent::{EarlyBoot, Rewiring};
 use baton_model::node::provision::Verb;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::verdict::Initiator;
@@ -441,6 +441,7 @@ fn log_power_request(call: &Call, node: NodeId, request: &NodeRequest) {
     let asked: &dyn Display = match request {
         NodeRequest::Power { request, .. } | NodeRequest::PacedPower((request, _)) => request,
         NodeRequest::Provision { verb, .. } => verb,
+        NodeRequest::EarlyBoot(EarlyBoot::Start) => &"early boot",
         NodeRequest::Command(BmcCommand::Power(PowerAction::Nmi)) => &"inject nmi",
         _ => return,
     };

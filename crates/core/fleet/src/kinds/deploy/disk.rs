@@ -41,12 +41,10 @@ impl RootDisk {
             None => "the smallest".to_owned(),
         };
         let never = hints.as_ref().and_then(impossible);
-        let mut disks = inventory["disks"].as_array().cloned().unwrap_or_default();
+        let disks = inventory["disks"].as_array().into_iter().flatten();
         // An empty bay has no size.
-        disks.retain(|disk| disk["size"].is_u64());
-        let is_from_agent = disks
-            .iter()
-            .all(|disk| text(&disk["name"]).starts_with("/dev/"));
+        let disks = Vec::from_iter(disks.filter(|disk| disk["size"].is_u64()));
+        let is_from_agent = disks.iter().all(|disk| has_kernel_name(disk));
         let mut is_complete = true;
         if !is_from_agent {
             is_complete = properties
@@ -61,12 +59,16 @@ impl RootDisk {
                 is_complete &= hints.len() == count;
             });
         }
+        let of_bmc;
         let choice = match is_from_agent {
             true => {
                 let (node, work) = (without_ended_instance(node), Work::before_image(None));
                 DiskPlan::new(&node, work, inventory, inventory).image
             }
-            false => choose(&disks, hints.as_ref(), &Value::Null),
+            false => {
+                of_bmc = Vec::from_iter(disks.iter().copied().cloned());
+                choose(&of_bmc, hints.as_ref(), &Value::Null)
+            }
         };
         let choice = match choice {
             _ if never.is_some() => Choice::NoDisk,
@@ -119,9 +121,7 @@ impl RootDisk {
     pub(super) fn of_system(node: &NodeRecord, inventory: &Value) -> Self {
         let disks = inventory["disks"].as_array().into_iter().flatten();
         let disks = Vec::from_iter(disks.filter(|disk| disk["size"].is_u64()));
-        let is_from_agent = disks
-            .iter()
-            .all(|disk| text(&disk["name"]).starts_with("/dev/"));
+        let is_from_agent = disks.iter().all(|disk| has_kernel_name(disk));
         // A BMC has other names for the disks, and an inspection can be older than the volumes.
         let is_comparable =
             is_from_agent && !has_volumes(node) || hints_of_instance(node).is_none();
@@ -229,6 +229,10 @@ fn has_broken_wwn(hints: &Hints) -> bool {
         .filter(|(key, _)| *key == "wwn" || *key == "wwn_with_extension");
     let mut digits = values.filter_map(|(_, value)| value.as_str()?.trim().strip_prefix("0x"));
     digits.any(|digits| ![16, 32].contains(&digits.len()))
+}
+
+fn has_kernel_name(disk: &Value) -> bool {
+    (disk["name"].as_str()).is_some_and(|name| name.starts_with("/dev/"))
 }
 
 fn has_volumes(node: &NodeRecord) -> bool {

@@ -35,6 +35,10 @@ impl Network {
         inventory: &Value,
         wanted: &Deployment,
     ) -> Result<Self, String> {
+        // Without these two, the ports do not matter, and most nodes have neither.
+        if nic::extra(node)["static_address"].is_null() && !port_group::exists(state, node) {
+            return Ok(Self::read(node, &[], None, None)?.completed(inventory));
+        }
         let ports = nic::ports(state, node.id).into_iter();
         let macs: Vec<String> = ports.map(|(mac, _)| mac).collect();
         let port = nic::named(state, node).or_else(|| nic::likely(state, node, inventory));
@@ -48,11 +52,15 @@ impl Network {
         } else {
             "ipv4_dhcp"
         };
-        let mut network = Self::read(node, &macs, port, links.map(|links| (links, dhcp)))?;
-        if let Self::Given(data) | Self::Bond(data, _) = &mut network {
+        let network = Self::read(node, &macs, port, links.map(|links| (links, dhcp)))?;
+        Ok(network.completed(inventory))
+    }
+
+    fn completed(mut self, inventory: &Value) -> Self {
+        if let Self::Given(data) | Self::Bond(data, _) = &mut self {
             links::complete(data, inventory);
         }
-        Ok(network)
+        self
     }
 
     /// `macs` are the ports of the node. A static address goes to `port` unless it names one.

@@ -18,11 +18,11 @@ pub(super) fn findings(
     inventory: &Value,
     wanted: &Deployment,
 ) -> Vec<Finding> {
-    let (extra, ports) = (nic::extra(node), nic::ports(state, node.id));
+    let (extra, ports) = (nic::extra(node), || nic::each_port(state, node.id));
     let is_named = extra[NAMED_MAC].is_string() && extra[NAMED_MAC] != NO_PORT;
     let is_unknown = |link: &Value| {
         let mac = link["ethernet_mac_address"].as_str().map(nic::normalized);
-        link["type"] == "phy" && mac.is_some_and(|mac| ports.iter().all(|(own, _)| *own != mac))
+        link["type"] == "phy" && mac.is_some_and(|mac| ports().all(|(own, _)| own != mac))
     };
     let has_data = matches!(network, Network::Given(_) | Network::Bond(..));
     let data = network.for_cloud_init();
@@ -59,7 +59,7 @@ pub(super) fn findings(
             "network_data has no bond, so the system gets only the static address",
         ),
         (
-            is_read && !ports.is_empty() && link(&data, is_unknown).is_some(),
+            is_read && ports().next().is_some() && link(&data, is_unknown).is_some(),
             "network_data has a MAC address that is no port of the node; if the machine lacks it, cloud-init configures no network",
         ),
         (

@@ -95,7 +95,7 @@ pub(super) fn patch(
         .is_some_and(|mac| port(state, node, mac).is_some());
     // An export lists the only port of a node, or the one that its static address names.
     let is_choice = !is_named
-        && nic::ports(state, node.id).len() > 1
+        && nic::each_port(state, node.id).nth(1).is_some()
         && nic::named(state, node).as_deref() != wanted.macs().next();
     let mut extra =
         wanted.extra((has_new_mac || is_choice) && named.as_deref() != Some(nic::NO_PORT));
