@@ -116,7 +116,7 @@ fn an_adopted_machine_without_a_port_is_refused_while_it_runs() {
 
 #[test]
 #[ignore = "needs programs"]
-fn a_machine_with_virtual_media_is_cleaned_without_a_port() {
+fn a_machine_with_virtual_media_is_reinstalled_and_cleaned_without_a_port() {
     let site = Site::start(2, "1");
     let file = site.list(1, "boot interface", "redfish-virtual-media");
     site.enroll(1, &file, &["--yes"], 0);
@@ -125,6 +125,21 @@ fn a_machine_with_virtual_media_is_cleaned_without_a_port() {
         site.command(&format!("edit one --unset ports/{mac} --yes"), 0);
     }
     assert_eq!(site.macs("one"), 0);
+    let hint = json!({"serial": "DISK0000001"});
+    site.set("one", &[("/properties/root_device", hint)]);
+    let key = site.data.path().join("key.pub");
+    std::fs::write(&key, KEY).expect("it is written");
+    let line = site.dev.line("image ");
+    let image = line.split_whitespace().last().expect("a URL");
+    let deploy = format!("deploy one --image {image} --ssh-key {}", key.display());
+    let reinstall = format!("{deploy} --keep-data --yes");
+    let address = json!({"static_address": {"address": "192.0.2.7/24"}});
+    site.set("one", &[("/extra", address)]);
+    assert_line(&site.command(&reinstall, 1), &["port"]);
+    assert_eq!(site.simulated(1)["commands"], 0);
+    site.set("one", &[("/extra", json!({}))]);
+    site.command(&reinstall, 0);
+    assert_eq!(site.node("one")["instance_info"]["image_source"], image);
     site.set("one", &[("/automated_clean", true.into())]);
     site.dev.provision("one", "deleted");
     reaches(&site.dev, 1, "one", "available");

@@ -43,8 +43,11 @@ use baton_model::hardware::{InspectInterface, PowerDriver, Provided, Slot, Valid
 use baton_model::ids::NodeId;
 use baton_model::image_facts::ImageFacts;
 use baton_model::json::Json;
+use baton_model::level::Feature;
+use baton_model::nic;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::{ProvisionState as State, Verb};
+use baton_model::node::ramdisk::boots_iso;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::verdict::Action;
 use baton_model::rollout::DeployStage::{
@@ -226,7 +229,9 @@ impl Kind for Deploy {
         } else if is_awaited {
             return Err(node.last_error.as_deref().unwrap_or(CHANGED).into());
         }
-        let (verb, next) = self.choose(node, has_port(view.state, node), last)?;
+        let has_port =
+            has_port(view.state, node) || self.wanted.keeps_data && needs_no_port(view.state, node);
+        let (verb, next) = self.choose(node, has_port, last)?;
         if Some(next) <= last {
             return Err(CHANGED.into());
         }
@@ -551,6 +556,17 @@ impl Deploy {
 pub(crate) fn with_kept_disks(text: &str, node: &NodeRecord) -> String {
     let kept = node.describe_kept_disks();
     kept.map_or_else(|| text.to_owned(), |kept| format!("{text}; {kept}"))
+}
+
+/// Whether a node without a port boots from a medium, which tells the agent its node. If one of its
+/// cards is a port of another node, that is the same machine. A static address needs the MAC
+/// address of a port, and an older conductor names the node only during an inspection.
+fn needs_no_port(state: &ClusterState, node: &NodeRecord) -> bool {
+    let cards = nic::inspected_macs(state, node.id);
+    boots_iso(node)
+        && state.has(Feature::ExpectedMachines)
+        && nic::extra(node)["static_address"].is_null()
+        && cards.iter().all(|mac| nic::node_of(state, mac).is_none())
 }
 
 fn has_key(node: &NodeRecord, key: &str) -> bool {
