@@ -18,7 +18,7 @@ use baton_model::ids::NodeId;
 use baton_model::nic;
 use baton_model::node::record::NodeRecord;
 use baton_model::state::ClusterState;
-use baton_model::stored_inventory::{inventory_member, inventory_text};
+use baton_model::stored_inventory::inventory_text;
 use baton_model::text::one_line;
 use baton_model::url::Url;
 use serde::Deserialize;
@@ -61,10 +61,10 @@ impl Inventory {
     }
 }
 
-/// Each is empty if the stored inventory lacks it.
-pub(super) fn model_and_serial(state: &ClusterState, node: NodeId) -> [String; 2] {
+/// Each is empty if this member of an inventory lacks it.
+pub(super) fn model_and_serial(system_vendor: Value) -> [String; 2] {
     let inventory = Inventory {
-        system_vendor: inventory_member(state, node, "system_vendor"),
+        system_vendor,
         ..Inventory::default()
     };
     let serial = text(&inventory.system_vendor["serial_number"]);

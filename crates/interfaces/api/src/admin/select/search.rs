@@ -1,5 +1,6 @@
 //! The filter `find=TEXT`, which searches all that people know a machine by.
 
+use super::field::system_vendor;
 use crate::admin::details::model_and_serial;
 use baton_model::hardware::bmc_target;
 use baton_model::nic;
@@ -41,7 +42,7 @@ pub(super) fn finds(wanted: &str, state: &ClusterState, node: &NodeRecord) -> bo
             .get("vendor")
             .and_then(|one| one.as_str())
             .is_some_and(has)
-        || (model_and_serial(state, node.id).iter())
+        || (model_and_serial(system_vendor(state, node.id)).iter())
             .any(|text| has(text) || has(&text.replace(' ', "-")))
 }
 

@@ -11,7 +11,7 @@ use baton_model::state::ClusterState;
 use baton_model::stored_inventory::inventory_text;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
 
 /// The member of `inventory` that baton derives from the PCI devices.
 const GPUS: &str = "gpus";
@@ -118,13 +118,6 @@ impl Findings {
         last_loaded: &LastLoaded,
     ) -> Option<Value> {
         let stored = state.objects().get(self.kind(), node.0)?;
-        let first = path.segments.first().map(String::as_str);
-        if matches!(self, Self::Inventory) && first != Some(GPUS) {
-            let text = inventory_text(state, node)
-                .ok()
-                .filter(|text| !text.is_empty())?;
-            return Some(descend(parse_part(&text, first, ""), &path.segments));
-        }
         let key = (node, Arc::clone(&path.text));
         let cache = || CACHE.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(entry) = cache().entries.get(&key)
@@ -132,7 +125,13 @@ impl Findings {
         {
             return serde_json::from_str(entry.value.as_deref()?).ok();
         }
-        let value = self.extract(last_loaded.body(stored)?.text(), &path.segments);
+        let first = path.segments.first().map(String::as_str);
+        let value = if matches!(self, Self::Inventory) && first != Some(GPUS) {
+            let text = inventory_text(state, node).ok()?;
+            (!text.is_empty()).then(|| descend(parse_part(&text, first, ""), &path.segments))
+        } else {
+            self.extract(last_loaded.body(stored)?.text(), &path.segments)
+        };
         let entry = Entry {
             source: Arc::downgrade(stored),
             value: value.as_ref().map(|value| value.to_string().into()),
@@ -151,6 +150,15 @@ impl Findings {
         };
         Some(descend(part, segments))
     }
+}
+
+/// Returns the maker, the model and the serial number in a node's inventory, or null. It is cached
+/// like a path, because the inventories of a large fleet do not all fit into their own cache.
+pub(in crate::admin::select) fn system_vendor(state: &ClusterState, node: NodeId) -> Value {
+    static PATH: LazyLock<Option<FieldPath>> =
+        LazyLock::new(|| FieldPath::parse("inventory/system_vendor"));
+    let read = |path| Findings::Inventory.value(path, state, node, &LastLoaded::default());
+    PATH.as_ref().and_then(read).unwrap_or_default()
 }
 
 /// Parses and masks the member `name` of an object, or else all members. Of each, the result has

@@ -6,6 +6,7 @@ mod filter;
 mod findings;
 
 pub(super) use self::filter::{FieldFilter, slip};
+pub(super) use self::findings::system_vendor;
 
 use self::findings::{Findings, LastLoaded};
 use crate::admin::error::AdminError;
