@@ -9,6 +9,13 @@ use serde_json::{Map, Value};
 /// The maximum length of an interface's name in Linux.
 const NAME_CHARS_MAX: usize = 15;
 
+/// The most name servers that are copied into each network; `services` keeps all. The resolver of
+/// glibc asks only three.
+const NETWORK_SERVERS_MAX: usize = 8;
+
+/// The longest IPv6 address, with `%` and an interface's name. A longer text is not copied.
+const ADDRESS_CHARS_MAX: usize = 45 + 1 + NAME_CHARS_MAX;
+
 /// The options of a bond whose values Linux also takes as numbers, from 0 on. netplan and networkd
 /// know only the names.
 const NAMED_VALUES: [(&str, &str); 7] = [
@@ -45,7 +52,8 @@ pub(super) fn complete(data: &mut Value, inventory: &Value) {
         if let Some(base) =
             base.filter(|_| one["type"] == "vlan" && one["vlan_mac_address"].is_null())
         {
-            one["vlan_mac_address"] = base["ethernet_mac_address"].clone();
+            let mac = base["ethernet_mac_address"].as_str();
+            one["vlan_mac_address"] = mac.filter(|mac| mac.len() <= ADDRESS_CHARS_MAX).into();
         }
         if let Some(bond) = one
             .as_object_mut()
@@ -57,7 +65,9 @@ pub(super) fn complete(data: &mut Value, inventory: &Value) {
     // With NetworkManager, cloud-init before 24 writes only the name servers of a network.
     let services = given["services"].as_array().into_iter().flatten();
     let servers = services.filter(|one| one["type"] == "dns");
-    let servers = Vec::from_iter(servers.filter_map(|one| one["address"].as_str()));
+    let servers = servers.filter_map(|one| one["address"].as_str());
+    let servers = servers.filter(|address| address.len() <= ADDRESS_CHARS_MAX);
+    let servers = Vec::from_iter(servers);
     let networks = data.get_mut("networks").and_then(Value::as_array_mut);
     for one in networks.into_iter().flatten() {
         // NetworkManager refuses a profile with a name server for an IP version that is disabled.
@@ -67,7 +77,7 @@ pub(super) fn complete(data: &mut Value, inventory: &Value) {
         let own = servers
             .iter()
             .filter(|server| Some(server.contains(':')) == is_ipv6);
-        let own = Vec::from_iter(own.copied());
+        let own = Vec::from_iter(own.copied().take(NETWORK_SERVERS_MAX));
         if !own.is_empty() && one["dns_nameservers"].is_null() {
             one["dns_nameservers"] = own.into();
         }
@@ -182,5 +192,24 @@ mod tests {
             servers,
             [json!(["192.0.2.53"]), json!(["2001:db8::53"]), Value::Null]
         );
+    }
+
+    #[test]
+    fn completed_data_grows_with_the_number_of_its_parts_and_not_with_their_product() {
+        let long = "1".repeat(20_000);
+        let short = (0..200).map(|number| format!("192.0.2.{number}"));
+        let servers = [long.clone()].into_iter().chain(short);
+        let servers = servers.map(|address| json!({"type": "dns", "address": address}));
+        let mut links = vec![json!({"type": "vlan", "vlan_link": "card"}); 200];
+        links.push(json!({"id": "card", "type": "phy", "ethernet_mac_address": long}));
+        let mut data = json!({
+            "links": links, "services": Vec::from_iter(servers),
+            "networks": vec![json!({"ip_address": "192.0.2.7"}); 200],
+        });
+        let given = data.to_string().len();
+        complete(&mut data, &Value::Null);
+        assert!(data.to_string().len() < 2 * given);
+        assert_eq!(data["networks"][199]["dns_nameservers"][0], "192.0.2.0");
+        assert_eq!(data["services"][200]["address"], "192.0.2.199");
     }
 }
