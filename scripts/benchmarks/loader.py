@@ -95,6 +95,7 @@ async def serve(port: int, waiting: Iterator[Requests]) -> None:
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
 
     async def must(method: str, path: str, body: object) -> bytes:
+        nonlocal reader, writer
         text, deadline = json.dumps(body), time.monotonic() + RETRY_LIMIT_S
         request = (
             f"{method} {path} HTTP/1.1\r\nhost: localhost\r\nx-openstack-ironic-api-version: 1.99\r\n"
@@ -109,6 +110,9 @@ async def serve(port: int, waiting: Iterator[Requests]) -> None:
                 return response
             if status not in TRANSIENT or time.monotonic() > deadline:
                 raise RuntimeError(f"{method} {path}: {status} {response.decode()}")
+            if b"connection: close" in head.lower():
+                writer.close()
+                reader, writer = await asyncio.open_connection("127.0.0.1", port)
             await asyncio.sleep(RETRY_S)
 
     while turns := collections.deque((one, next(one)) for one in itertools.islice(waiting, NODES_OF_CONNECTION)):
