@@ -442,11 +442,12 @@ async fn next(lines: &mut Body, key: &str, limit: Duration) -> Value {
     let found = async {
         loop {
             let frame = lines.frame().await.expect("a line").expect("no error");
-            let line = frame.into_data().expect("data");
-            // An empty line keeps the connection alive.
-            let line: Value = serde_json::from_slice(&line).unwrap_or_default();
-            if let Some(value) = line.get(key) {
-                return value.clone();
+            let data = frame.into_data().expect("data");
+            // A frame has all lines that were ready, or an empty one that keeps the connection alive.
+            let ready = serde_json::Deserializer::from_slice(&data).into_iter::<Value>();
+            let mut ready = ready.map(|line| line.expect("JSON"));
+            if let Some(value) = ready.find_map(|line| line.get(key).cloned()) {
+                return value;
             }
         }
     };
