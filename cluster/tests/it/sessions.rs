@@ -131,6 +131,11 @@ async fn session_watcher_panic_is_fatal() {
     };
     let cluster = Cluster::start(options, env, Vec::new()).await.unwrap();
     begin(&cluster).await;
+    // The task that raises the level reads the clock too, and would panic first.
+    eventually("the newest level", || {
+        (cluster.state().read().level() == baton_model::level::LEVEL).then_some(())
+    })
+    .await;
     assert_eq!(*cluster.fatal().borrow(), None);
     clock.fails.store(true, Ordering::Relaxed);
     let mut fatal = cluster.fatal();
