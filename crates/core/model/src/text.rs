@@ -45,8 +45,8 @@ pub fn is_printable(character: char) -> bool {
         && !matches!(character, '\u{2028}'..='\u{202E}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Whether a text has only printable ASCII and line feeds. Without an early end, the compiler checks
-/// many bytes at once.
+/// Whether a text has only printable ASCII and line feeds. Without an early end, the compiler
+/// checks many bytes at once.
 fn is_plain(text: &str) -> bool {
     let is_plain = |byte: u8| matches!(byte, b' '..=b'~' | b'\n');
     text.bytes().fold(true, |all, byte| all & is_plain(byte))

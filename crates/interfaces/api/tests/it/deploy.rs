@@ -443,7 +443,7 @@ async fn next(lines: &mut Body, key: &str, limit: Duration) -> Value {
         loop {
             let frame = lines.frame().await.expect("a line").expect("no error");
             let data = frame.into_data().expect("data");
-            // A frame has all lines that were ready, or an empty one that keeps the connection alive.
+            // A frame has all lines that were ready, or an empty one as a sign of life.
             let ready = serde_json::Deserializer::from_slice(&data).into_iter::<Value>();
             let mut ready = ready.map(|line| line.expect("JSON"));
             if let Some(value) = ready.find_map(|line| line.get(key).cloned()) {
