@@ -179,11 +179,8 @@ class Judge:
 
     def check_loss(self, work: Work, data: Data, volume: Volume) -> None:
         details, disks = f"{data.label} on {volume.label}", volume.disks()
-        gives_up_system = work.releases or work.erases or work.reinstalls
         if disks & self.shared:
             self.violate("kept: another machine's LUN has lost its data", details)
-        elif disks <= self.skipped and volume is self.system and isinstance(volume, Array) and gives_up_system:
-            self.excuse("the system's own array is given up with the system, also on skipped disks")
         elif disks <= self.skipped:
             self.violate("kept: a disk in skip_block_devices has lost its data", details)
         elif work.releases and work.writes_image and work.error and data.is_system and data not in self.given_up:
@@ -357,9 +354,6 @@ class Judge:
             and work.reinstalls
             and self.cleaning != "none",
             "a local disk is missing at an erasure": work.erases and bool(self.missing),
-            "a replacement in skip_block_devices looks like a disk that was always skipped": work.erases
-            and bool(self.replacements & self.skipped)
-            and "the ramdisk has found" in (work.error or ""),
             "an erasure fails for an array that stays beside a kept disk": work.erases
             and bool(self.kept() and self.own_arrays()),
             "no array is deleted beside a kept disk": work.creates_raid and bool(self.kept() and self.arrays_before),

@@ -121,7 +121,7 @@ pub fn named(state: &ClusterState, node: &NodeRecord) -> Option<String> {
     let extra = extra(node);
     let names = [&extra["static_address"]["mac"], &extra[NAMED_MAC]];
     let mut names = names.into_iter().filter_map(Value::as_str).map(normalized);
-    names.find(|name| ports(state, node.id).iter().any(|(mac, _)| mac == name))
+    names.find(|name| each_port(state, node.id).any(|(mac, _)| mac == *name))
 }
 
 fn is_pxe_enabled(port: &Object) -> bool {

@@ -1,9 +1,10 @@
 //! Compares the disks that a ramdisk finds with those that the machine is known to have.
 
 use super::node::{is_skipped, skip_hints};
-use super::record::{DISKS_MAX, Disk, difference, is_array, list};
-use crate::hardware::root_device::choice::{Hints, matches};
+use super::record::{DISKS_MAX, Disk, TEXT_CHARS_MAX, difference, is_array, list};
+use crate::hardware::root_device::choice::{Hints, matches, slot};
 use crate::node::record::NodeRecord;
+use crate::text::one_line;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -82,12 +83,24 @@ pub fn arrays(inventory: &Value) -> impl Iterator<Item = &Value> {
     })
 }
 
+/// Returns where a disk is connected; empty if unknown. Behind a SAS expander, that takes about 60
+/// characters.
+fn slot_of(entry: &Value) -> Box<str> {
+    let link = slot(entry["by_path"].as_str().unwrap_or_default());
+    let name = link.rsplit('/').next().unwrap_or_default();
+    one_line(name, 2 * TEXT_CHARS_MAX).into()
+}
+
 /// Returns the disks of an agent's inventory that an erasure has to find.
 #[must_use]
 pub fn counted(node: &NodeRecord, inventory: &Value) -> Box<[Disk]> {
     let hints = skip_hints(node);
     let is_erased = |entry: &&Value| is_skipped(&hints, entry) == Some(false);
-    own(inventory).filter(is_erased).map(Disk::of).collect()
+    let with_slot = |entry| Disk {
+        slot: slot_of(entry),
+        ..Disk::of(entry)
+    };
+    own(inventory).filter(is_erased).map(with_slot).collect()
 }
 
 /// Whether the machine has had this disk of an inventory before.
@@ -153,6 +166,12 @@ pub fn missing(node: &NodeRecord, known: &[Disk], inventory: &Value) -> Option<M
             matches(&entry, &stored) != Some(false)
         })
     };
+    // A skipped disk does not count as new, so only its slot shows that it is a replacement.
+    let is_replaced = |disk: &Disk| {
+        let mut unknown = own(inventory).filter(|entry| Disk::of(entry).count_in(known) == 0);
+        !disk.slot.is_empty() && unknown.any(|entry| slot_of(entry) == disk.slot)
+    };
+    let is_explained = |disk: &Disk| is_volume(disk) || may_be_skipped(disk) || is_replaced(disk);
     Some(Missing {
         text: format!(
             "the ramdisk has found {} of {} disks, but not {}",
@@ -160,10 +179,7 @@ pub fn missing(node: &NodeRecord, known: &[Disk], inventory: &Value) -> Option<M
             known.len(),
             list(&lost)
         ),
-        is_certain: new.is_empty()
-            && lost
-                .iter()
-                .any(|disk| !is_volume(disk) && !may_be_skipped(disk)),
+        is_certain: new.is_empty() && !lost.iter().all(is_explained),
         disks: lost,
     })
 }

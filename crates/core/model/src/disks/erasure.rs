@@ -64,7 +64,7 @@ impl ErasureRecord {
         let has_holders = !node.holders().is_empty();
         let disk = |entry: &Value| match has_holders {
             true => Disk::of(entry),
-            false => Disk::of(entry).without_wwn(),
+            false => Disk::of(entry).without_wwn_and_slot(),
         };
         let disks = Vec::from_iter(all.iter().map(|entry| (disk(entry), fate(entry))));
         let serial = text(&inventory["system_vendor"]["serial_number"]);

@@ -139,13 +139,18 @@ impl NodeRecord {
     }
 
     /// Keeps the size of the system's array when the record of the system ends, until the arrays
-    /// are created again. `apply` runs this code.
+    /// are created again, or until a user skips further disks, which can be its members. `apply`
+    /// runs this code.
     pub(crate) fn follow_system_array(&mut self, old: &Self) {
         let is_erased = self.last_erasure().is_some() && self.last_erasure() != old.last_erasure();
+        let skips_more = || {
+            let before = skip_hints(old);
+            skip_hints(self).iter().any(|one| !before.contains(one))
+        };
         let bytes = if is_erased || self.raid_config != old.raid_config {
             None
         } else if self.system_disk().is_none() {
-            old.system_array_bytes()
+            old.system_array_bytes().filter(|_| !skips_more())
         } else {
             return;
         };

@@ -8,7 +8,7 @@ use serde_json::Value;
 use std::fmt;
 
 /// The most disks of one machine that are stored. A server with eight shelves has about 850. The
-/// record of so many takes a quarter of the largest log entry.
+/// record of so many takes less than half of the largest log entry.
 pub(super) const DISKS_MAX: usize = 1024;
 /// The length of a text from the agent. Models and serial numbers have up to 40 characters.
 pub(super) const TEXT_CHARS_MAX: usize = 48;
@@ -27,6 +27,9 @@ pub struct Disk {
     /// With its extension; empty if unknown. A controller's volumes can differ in nothing else.
     #[serde(with = "crate::level::Since::<9>")]
     pub wwn: Box<str>,
+    /// Where a counted disk is connected, as `/dev/disk/by-path` names it; else empty.
+    #[serde(with = "crate::level::Since::<9>")]
+    pub slot: Box<str>,
 }
 
 pub(super) fn text(value: &Value) -> Box<str> {
@@ -48,15 +51,16 @@ impl Disk {
             serial: text(&entry["serial"]),
             size: entry["size"].as_u64().unwrap_or_default(),
             wwn: wwn(entry),
+            slot: Box::default(),
         }
     }
 
     /// Returns the disk in the form that a cluster without [`crate::level::Feature::DiskPlans`]
     /// can store.
     #[must_use]
-    pub fn without_wwn(self) -> Self {
-        let wwn = Box::default();
-        Self { wwn, ..self }
+    pub fn without_wwn_and_slot(self) -> Self {
+        let (wwn, slot) = Default::default();
+        Self { wwn, slot, ..self }
     }
 
     /// Whether this is `other` at another boot. The volumes of a controller can share a serial

@@ -150,7 +150,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn the_size_of_the_array_outlasts_its_system_but_not_a_new_raid() {
+    fn the_size_of_the_array_outlasts_its_system_but_not_a_new_raid_or_a_newly_skipped_disk() {
         let inventory = json!({"disks": [{"name": "/dev/md0", "size": 7}]});
         let mut deployed = NodeRecord::default();
         deployed.edit_disks(|disks| disks.system = SystemDisk::named(&inventory, "/dev/md0"));
@@ -166,6 +166,14 @@ mod tests {
             node.raid_config = Json::parse(r#"{"logical_disks": []}"#).unwrap();
         });
         assert_eq!(rebuilt.system_array_bytes(), None);
+
+        let skip = |node: &mut NodeRecord| {
+            node.properties = Json::parse(r#"{"skip_block_devices": [{"serial": "A"}]}"#).unwrap();
+        };
+        assert_eq!(changed(&released, skip).system_array_bytes(), None);
+        let running = changed(&deployed, skip);
+        let released = changed(&running, |node| node.edit_disks(|one| one.system = None));
+        assert_eq!(changed(&released, |_| {}).system_array_bytes(), Some(7));
     }
 
     #[test]

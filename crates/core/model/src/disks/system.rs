@@ -62,7 +62,7 @@ impl SystemDisk {
 
     pub(super) fn of(entry: &Value) -> Self {
         Self {
-            disk: Disk::of(entry).without_wwn(),
+            disk: Disk::of(entry).without_wwn_and_slot(),
             wwn: wwn(entry),
             members: Box::default(),
         }

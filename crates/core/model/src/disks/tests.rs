@@ -375,6 +375,23 @@ fn a_skipped_disk_that_is_gone_excuses_no_other() {
 }
 
 #[test]
+fn a_skipped_disk_has_replaced_only_the_disk_whose_slot_it_has() {
+    let in_slot = |letter, serial, port: &str| {
+        let link = format!("/dev/disk/by-path/pci-0000:00:17.0-ata-{port}");
+        with(disk(letter, serial), "by_path", &link)
+    };
+    let all = [in_slot('a', "A", "1"), in_slot('b', "B", "2")];
+    let mut node = node_with(&all);
+    node.properties = object(&json!({"skip_block_devices": [{"serial": "N"}]}));
+    // udev makes two links for an ATA disk.
+    for (port, is_certain) in [("2", false), ("2.0", false), ("3", true)] {
+        let found = [all[0].clone(), in_slot('b', "N", port)];
+        assert_eq!(verdict(&node, &found), Some(is_certain), "{port}");
+    }
+    assert_eq!(verdict(&node, &[in_slot('a', "N", "2")]), Some(true));
+}
+
+#[test]
 fn a_skipped_volume_can_have_replaced_all_volumes_of_its_controller() {
     let volume = |letter, wwn| with(disk(letter, "V"), "wwn", wwn);
     let (first, second, skipped) = (volume('a', "0x1"), volume('b', "0x2"), volume('c', "0x3"));

@@ -175,7 +175,7 @@ pub(in crate::work) fn ends_with_running_step(node: &NodeRecord) -> bool {
 fn know(view: NodeView<'_>, mut found: Box<[Disk]>, inventory: &Value) -> Vec<NodeChange> {
     let node = view.node;
     if !Feature::DiskPlans.is_in(view.context.level) {
-        found = found.into_iter().map(Disk::without_wwn).collect();
+        found = found.into_iter().map(Disk::without_wwn_and_slot).collect();
     }
     if *found == *node.known_disks() {
         return Vec::new();
