@@ -704,6 +704,14 @@ fn a_new_card_is_found_on_request_although_the_row_is_unchanged() {
     assert!(!has_new_cards());
     site.enroll(1, &file(4), &["--yes", "--check-hardware"], 0);
     assert!(has_new_cards() && !site.ports("red").is_empty());
+
+    site.control("machines/4/faults", &json!({"kind": "internal-error"}));
+    site.enroll(1, &file(4), &["--yes", "--check-hardware"], 1);
+    let maintenance = site
+        .dev
+        .baton(1, &["maintenance", "on", "red", "--reason=unplugged"]);
+    assert!(maintenance.status.success(), "{maintenance:?}");
+    site.enroll(1, &file(4), &["--yes", "--check-hardware"], 0);
     site.dev.stop();
 }
 

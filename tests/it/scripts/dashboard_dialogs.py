@@ -312,7 +312,8 @@ def an_enrollment_counts_its_changes_and_names_its_controls(page: Page) -> None:
 def the_fleet_finds_the_end_of_a_mac_address_and_keeps_its_order(page: Page) -> None:
     rows = page.locator(".nodes tbody tr")
     mac = ask("/v1/nodes/sim-00005/ports")["ports"][0]["address"]
-    for text, expected in ((mac[-5:], ["sim-00005"]), (mac[:5], []), (mac[-5:].replace(":", ""), ["sim-00005"])):
+    # Without its colon, the end could be a part of a name, and would select another machine too.
+    for text, expected in ((mac[-5:], ["sim-00005"]), (mac[:5], []), (mac[-5:].replace(":", ""), [])):
         page.fill("#select", text)
         page.press("#select", "Enter")
         expect(page.locator("#view")).to_contain_text(f"match find={text}")

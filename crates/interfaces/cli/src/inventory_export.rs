@@ -61,7 +61,8 @@ impl AdminClient {
         let of_node = format!("fields={}", exported_node_fields());
         let of_port = format!("fields=node_uuid,portgroup_uuid,{}", exported_port_fields());
         if nodes.len() > SINGLE_NODES_MAX {
-            self.list_each("nodes", &of_node, &mut add_node).await?;
+            let query = format!("{of_node}&include_children=true");
+            self.list_each("nodes", &query, &mut add_node).await?;
             self.list_each("ports", &of_port, &mut add_port).await?;
         } else {
             for uuid in nodes.iter().map(|details| &details.uuid) {

@@ -11,7 +11,6 @@ use super::login_history::{BasicState, Fallback, LoginFailure};
 use baton_model::machine::BmcError;
 use hyper::Uri;
 use hyper::header::WWW_AUTHENTICATE;
-use tokio::time::Instant;
 
 impl Conversation<'_> {
     /// Lets this call use basic authentication. Fails with `login_error` if that could add to the
@@ -47,7 +46,9 @@ impl Conversation<'_> {
     /// Notes that the BMC has not refused the fallback, if this call uses one.
     pub(super) fn accept_fallback(&self) {
         if self.fallback.is_some() {
-            self.set_basic_state(BasicState::Accepted);
+            let basic = Some((self.target.password.clone(), BasicState::Accepted));
+            let history = &self.shared.login_history;
+            history.with(self.target, |account| account.basic = basic);
         }
     }
 
@@ -73,10 +74,7 @@ impl Conversation<'_> {
             history.with(self.target, |account| account.basic = None);
             return self.refused(response);
         }
-        let now = Instant::now();
-        self.set_basic_state(BasicState::Refused(now));
-        // That explains it if the BMC delays the next login.
-        history.with(self.target, |account| account.refused_at = Some(now));
+        history.with(self.target, |account| account.refuse_basic(self.target));
         fallback.login_error
     }
 
@@ -92,12 +90,6 @@ impl Conversation<'_> {
                 retry_after,
             }),
         }
-    }
-
-    fn set_basic_state(&self, state: BasicState) {
-        let basic = Some((self.target.password.clone(), state));
-        let history = &self.shared.login_history;
-        history.with(self.target, |account| account.basic = basic);
     }
 }
 

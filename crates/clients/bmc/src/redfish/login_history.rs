@@ -45,6 +45,8 @@ pub(super) enum BasicState {
     Accepted,
     /// The caller has not counted this refusal, because the password may be right.
     Refused(Instant),
+    /// Like `Refused`, just after it was accepted: the BMC is rather restarting than reconfigured.
+    Interrupted(Instant),
 }
 
 #[derive(Default)]
@@ -95,9 +97,23 @@ impl Account {
         true
     }
 
+    /// Notes a 401 for a fallback, which says nothing about the password.
+    pub(super) fn refuse_basic(&mut self, target: &RedfishTarget) {
+        let now = Instant::now();
+        let state = match self.basic_state(target) {
+            Some(BasicState::Accepted) => BasicState::Interrupted(now),
+            _ => BasicState::Refused(now),
+        };
+        self.basic = Some((target.password.clone(), state));
+        // That explains it if the BMC delays the next login.
+        self.refused_at = Some(now);
+    }
+
     /// Returns how long to send no login, if the BMC has refused a fallback and then a login.
     pub(super) fn login_pause(&self, target: &RedfishTarget) -> Option<Duration> {
-        let BasicState::Refused(first) = self.basic_state(target)? else {
+        let (BasicState::Refused(first) | BasicState::Interrupted(first)) =
+            self.basic_state(target)?
+        else {
             return None;
         };
         let is_refused_again = self.refused_at.is_some_and(|last| last > first);
@@ -109,6 +125,7 @@ impl Account {
         match self.basic_state(target) {
             Some(BasicState::Sent(at)) => at.elapsed() < LOGIN_WAIT,
             Some(BasicState::Refused(at)) => at.elapsed() < LOCKOUT_WINDOW,
+            Some(BasicState::Interrupted(at)) => at.elapsed() < SHORT_LOCKOUT_WINDOW,
             Some(BasicState::Accepted) | None => false,
         }
     }

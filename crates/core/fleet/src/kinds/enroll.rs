@@ -187,10 +187,20 @@ impl Planner {
         node: NodeId,
         wanted: &Wanted,
     ) -> Result<(), Failure> {
-        let found = read_inventory(runner, node).await.map_err(|failure| {
-            let cause = failure.text;
-            format!("its hardware is not checked yet, so run the command again: {cause}")
-        })?;
+        let found = match read_inventory(runner, node).await {
+            Ok(found) => found,
+            // A machine in maintenance can be unplugged.
+            Err(Failure { text, .. }) if runner.record(node)?.maintenance => {
+                runner.report(&format!(
+                    "its hardware is not checked in maintenance: {text}"
+                ));
+                return Ok(());
+            }
+            Err(Failure { text, .. }) => {
+                let advice = "its hardware is not checked yet, so run the command again";
+                return Err(format!("{advice}: {text}").into());
+            }
+        };
         let record = runner.record(node)?;
         let new = NewHardware::of(&self.state.copy(), &record, &found);
         if let Some(new) = new {

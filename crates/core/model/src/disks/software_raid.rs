@@ -5,7 +5,7 @@
 
 use super::count::{arrays, disks, entries, is_known, own};
 use super::lsblk;
-use super::node::{is_skipped, skip_hints};
+use super::node::{hints, is_skipped, skip_hints};
 use super::record::Disk;
 use crate::hardware::root_device::choice::{
     Choice, choose, hints_in, matches, names_one_disk, slot,
@@ -284,6 +284,14 @@ pub fn has_root_array(node: &NodeRecord, inventory: &Value) -> bool {
         written.is_some() && array["size"].as_u64() == written
             || chosen == Choice::Disk(array) && (hints.is_some() || node.system_disk().is_none())
     })
+}
+
+/// Whether the root device hints name an array that the agent has just created only after another
+/// boot. The agent calls it `/dev/md0`, and the kernel counts from `/dev/md127` down.
+#[must_use]
+pub fn hints_name_assembled_array(node: &NodeRecord) -> bool {
+    let name = hints(node).and_then(|mut hints| hints.remove("name"));
+    name.is_some_and(|name| name.to_string().contains("/dev/md12"))
 }
 
 #[cfg(test)]

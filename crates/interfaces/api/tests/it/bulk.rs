@@ -521,6 +521,10 @@ async fn the_export_of_a_large_fleet_has_the_same_entries_as_that_of_single_node
             world.post("/v1/ports", port).await.expect(201);
         }
     }
+    // A list of nodes omits a child by default.
+    let parent = world.enroll("chassis").await;
+    let patch = json!([{"op": "add", "path": "/parent_node", "value": parent}]);
+    world.patch("/v1/nodes/m007", patch).await.expect(200);
     let export = async |select: &str| {
         let text = baton(&world, &format!("nodes {select} --format inventory")).await;
         let mut file: Value = serde_json::from_str(&text).expect("JSON");

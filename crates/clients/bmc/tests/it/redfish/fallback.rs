@@ -124,6 +124,20 @@ async fn basic_authentication_that_is_switched_off_is_tried_once_and_is_no_wrong
 }
 
 #[tokio::test]
+async fn a_restart_of_a_bmc_without_sessions_blocks_basic_authentication_only_briefly() {
+    let scene = Scene::new().await;
+    scene.login_status.store(500, Ordering::Relaxed);
+    assert_eq!(scene.read().await, Ok(PowerReading::On));
+    scene.login_status.store(503, Ordering::Relaxed);
+    scene.bmc.state().offers_basic = false;
+    scene.read().await.expect_err("it restarts");
+    scene.login_status.store(500, Ordering::Relaxed);
+    scene.bmc.state().offers_basic = true;
+    advance(Duration::from_secs(76)).await;
+    assert_eq!(scene.read().await, Ok(PowerReading::On));
+}
+
+#[tokio::test]
 async fn the_systems_of_a_bmc_share_one_attempt() {
     let bmc = FakeBmc::new();
     bmc.state().sessions_max = 0;

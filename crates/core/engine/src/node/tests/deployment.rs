@@ -26,6 +26,8 @@ pub(super) struct Agent {
     pub(super) disks: Vec<serde_json::Value>,
     /// Whether a site's own hardware manager has the RAID steps of a cleaning.
     pub(super) has_own_raid_steps: bool,
+    /// The name of a disk that a site's own erasure leaves out.
+    pub(super) spared: Option<&'static str>,
     /// How many erasures an array of `disks` outlasts; with `None`, the agent can delete it.
     pub(super) array_lives: Option<u32>,
     /// How many of the steps in `done` belong to earlier boots.
@@ -147,8 +149,11 @@ impl Agent {
                 })));
             }
             ProvisionCall::Agent(AgentCall::ListSteps(flow)) => {
-                if let Some(lives) = self.array_lives {
+                // An erasure is repeated in a new boot, whose steps are counted from 0.
+                if self.array_lives.is_some() || self.spared.is_some() {
                     self.earlier = self.done.len();
+                }
+                if let Some(lives) = self.array_lives {
                     let erasures = self
                         .done
                         .iter()
@@ -186,6 +191,7 @@ impl Agent {
                 }
                 if name == "deploy.erase_devices" && !self.disks.is_empty() {
                     let names = self.disks.iter().filter_map(|disk| disk["name"].as_str());
+                    let names = names.filter(|name| Some(*name) != self.spared);
                     return Ok(CallResponse::Erased(Box::new(AgentErasure {
                         handled: Some(names.map(Into::into).collect()),
                         inventory: self.inventory(),

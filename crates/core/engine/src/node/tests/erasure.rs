@@ -60,7 +60,7 @@ impl World {
     }
 
     pub(super) fn run_work(&mut self, takeover: Option<u32>) -> Vec<String> {
-        for second in 0..if self.agent.array_lives.is_some() {
+        for second in 0..if self.agent.array_lives.is_some() || self.agent.spared.is_some() {
             900
         } else {
             300
@@ -140,6 +140,35 @@ fn an_owed_erasure_takes_a_software_raid_apart_and_creates_it_again_despite_a_ta
             );
         }
     }
+}
+
+#[test]
+fn the_agent_boots_again_if_a_hint_names_the_new_array_as_the_kernel_does() {
+    for (name, keeps_agent) in [("/dev/md0", true), ("/dev/md127", false)] {
+        let mut world = World::with_disks(software_raid);
+        let properties = object(json!({"root_device": {"name": name}}));
+        world.edit(NodeEdit::Properties(properties));
+        world.settings.fast_track = Some(Duration::from_secs(300));
+        let steps = world.work(Verb::Delete, None);
+        assert_eq!(steps, [METADATA, DELETE, ERASE, CREATE]);
+        assert_eq!(world.state(), ProvisionState::Available);
+        assert_eq!(Ramdisk::of(world.record()).is_some(), keeps_agent, "{name}");
+    }
+}
+
+#[test]
+fn a_disk_that_a_site_leaves_out_repeats_and_fails_only_an_owed_erasure() {
+    let mut world = World::with_disks(|_| {});
+    world.agent.spared = Some("/dev/sdb");
+    assert_eq!(world.work(Verb::Delete, None), [METADATA, DELETE, ERASE]);
+    assert_eq!(world.state(), ProvisionState::Available);
+
+    let mut world = World::with_disks(|_| {});
+    world.agent.spared = Some("/dev/sdb");
+    world.owe_erasure();
+    let steps = world.work(Verb::Delete, None);
+    assert_eq!(steps, [METADATA, DELETE, ERASE, DELETE, ERASE]);
+    assert_eq!(world.state(), ProvisionState::CleanFailed);
 }
 
 #[test]

@@ -231,11 +231,15 @@ pub(super) fn after_failed_deletion(error: &str) -> Outcome {
     }
 }
 
-/// Returns the change after an added `step` has created a software RAID again.
-pub(super) fn after_creation(node: &NodeRecord, step: &Value) -> Option<NodeChange> {
-    let volumes = step[RAID_TARGET]["logical_disks"].as_array()?;
-    let config = disks::with_software_raid(&node.raid_config, volumes);
-    Some(NodeChange::RaidConfig(config))
+/// Ends an added RAID `step`. A new array can need another boot, to have the name in the hints.
+pub(super) fn after_raid_step(node: &NodeRecord, step: &Value) -> Outcome {
+    let created = step[RAID_TARGET]["logical_disks"].as_array();
+    let config = created.map(|volumes| disks::with_software_raid(&node.raid_config, volumes));
+    Outcome::Done {
+        changes: Vec::from_iter(config.map(NodeChange::RaidConfig)),
+        has_stopped_agent: step["reboot_requested"] == true
+            || created.is_some() && disks::hints_name_assembled_array(node),
+    }
 }
 
 /// Runs the erasure again in a new boot. The first one has overwritten what has held an array
@@ -288,7 +292,10 @@ pub(super) fn finish(run: StepRun<'_>, found: &AgentErasure) -> StepResult {
     let (record, missed) = ErasureRecord::of(node, found, has_deleted_raid);
     let (has_tried, left) = (begun.iter().any(is_added), failure(node, found, &record));
     let is_repeated = begun.iter().any(|step| step[REPEATED] == true);
-    let may_help = has_tried || is_strict && node.kept_disks().next().is_none();
+    // A site's own step can leave a disk out in each ordinary cleaning.
+    let must_succeed = is_strict || node.holders().handover.is_some();
+    let may_help = has_tried && (must_succeed || record.array().is_some())
+        || is_strict && node.kept_disks().next().is_none();
     if left.is_some() && may_help && !is_repeated {
         return Ok(Outcome::Pending(repeat(view, progress)));
     }

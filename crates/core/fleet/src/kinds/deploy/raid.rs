@@ -36,7 +36,9 @@ impl Arrays {
 
     /// For a deployment that has not begun.
     pub(super) fn expected(node: &NodeRecord, provided: Provided) -> Self {
+        let is_empty = (node.last_erasure()).is_some_and(|erasure| erasure.array().is_none());
         match node.provision_state {
+            Available if is_empty => Self::Erased,
             Available | DeployFailed => Self::Kept,
             // A cleaning that is running is not that of this deployment.
             state if state.is_working() || state.is_waiting() => Self::Kept,

@@ -9,7 +9,7 @@ import { CARE, POWER, marked } from './status.js';
 
 /** Details are read only for these rows, so their cost does not depend on the size of the fleet. */
 const ROWS_MAX = 200;
-const NOT_FOUND = 'No node matches. An IP address must be whole. A MAC address needs its last 4 digits, or any 6 in a row.';
+const NOT_FOUND = 'No node matches. An IP address must be whole. A MAC address needs its last 4 digits with their colon, or any 6 in a row.';
 
 const attention = (care, details) => (care === 3 && details?.problems.length > 0
   ? el('span', { class: 'problem', title: details.attention.find((one) => one.error)?.error }, marked(CARE[care], details.problems.join(', ')))

@@ -26,16 +26,16 @@ pub(super) fn finds(wanted: &str, state: &ClusterState, node: &NodeRecord) -> bo
     let has = |text: &str| text.to_lowercase().contains(wanted);
     let digits = wanted.replace([':', '-', '.'], "");
     let is_long = digits.len() >= MAC_DIGITS_MIN;
-    // A short text with dots is a part of an IP address.
-    let is_end = digits.len() >= MAC_END_DIGITS_MIN && !wanted.contains('.');
+    // Without a colon, a short text is rather a name such as `db01`, or a part of an IP address.
+    let is_end = digits.len() >= MAC_END_DIGITS_MIN && wanted.contains(':');
     let is_mac = (is_long || is_end) && digits.chars().all(|c| c.is_ascii_hexdigit());
-    let has_mac = |(mac, _): &(String, _)| {
+    let has_mac = |(mac, _): (String, _)| {
         let mac = mac.replace(':', "");
         mac.ends_with(&digits) || is_long && mac.contains(&digits)
     };
     has(&node.label())
         || hosts(node).iter().any(|host| has(host))
-        || is_mac && nic::ports(state, node.id).iter().any(has_mac)
+        || is_mac && nic::each_port(state, node.id).any(has_mac)
         || node
             .properties
             .to_map()

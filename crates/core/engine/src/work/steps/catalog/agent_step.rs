@@ -55,7 +55,7 @@ impl Step for AgentStep {
         let changes = match last {
             // An erasure changes neither the root device hints nor the other properties.
             Some(CallResponse::Raid(_)) if run.step[IN_BAND] == true => {
-                Vec::from_iter(erasure::after_creation(run.view.node, &run.step))
+                return Ok(erasure::after_raid_step(run.view.node, &run.step));
             }
             Some(CallResponse::StepFailed(error)) => {
                 return Ok(erasure::after_failed_deletion(&error));

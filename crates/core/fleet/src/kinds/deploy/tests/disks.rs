@@ -1,6 +1,7 @@
 //! The disk of a plan, against the one that the agent takes.
 
 use super::*;
+use baton_model::disks::{AgentErasure, ErasureRecord};
 use baton_model::disks::{DiskPlan, DiskRecord, ROOT_VOLUME, SystemDisk, Target, Work};
 use baton_model::hardware::RaidInterface;
 use baton_model::hardware::root_device::check_hints;
@@ -307,6 +308,19 @@ fn a_software_raid_is_created_again_only_after_a_cleaning_and_without_a_hint() {
     node.properties = to_json(&json!({"root_device": {"name": "/dev/md0"}}));
     assert_eq!(steps(&node, Arrays::Kept), None);
     assert_eq!(steps(&node, Arrays::Erased), None);
+}
+
+#[test]
+fn the_arrays_of_a_free_machine_have_no_data_only_after_an_erasure() {
+    let mut node = node();
+    node.provision_state = ProvisionState::Available;
+    assert_eq!(Arrays::expected(&node, Provided::default()), Arrays::Kept);
+    let (erasure, _) = ErasureRecord::of(&node, &AgentErasure::default(), true);
+    node.disks = Some(Arc::new(DiskRecord {
+        erasure: Some(erasure),
+        ..DiskRecord::default()
+    }));
+    assert_eq!(Arrays::expected(&node, Provided::default()), Arrays::Erased);
 }
 
 #[test]
