@@ -101,7 +101,8 @@ impl Account {
     pub(super) fn refuse_basic(&mut self, target: &RedfishTarget) {
         let now = Instant::now();
         let state = match self.basic_state(target) {
-            Some(BasicState::Accepted) => BasicState::Interrupted(now),
+            // The calls of several systems can be refused at once.
+            Some(BasicState::Accepted | BasicState::Interrupted(_)) => BasicState::Interrupted(now),
             _ => BasicState::Refused(now),
         };
         self.basic = Some((target.password.clone(), state));

@@ -171,6 +171,13 @@ mod tests {
             node.properties = Json::parse(r#"{"skip_block_devices": [{"serial": "A"}]}"#).unwrap();
         };
         assert_eq!(changed(&released, skip).system_array_bytes(), None);
+        for (member, expected) in [("A", None), ("B", Some(7))] {
+            let volume = json!({"controller": "software", "physical_disks": [{"serial": member}]});
+            let mut mirrored = released.clone();
+            mirrored.raid_config =
+                Json::parse(&json!({"logical_disks": [volume]}).to_string()).unwrap();
+            assert_eq!(changed(&mirrored, skip).system_array_bytes(), expected);
+        }
         let running = changed(&deployed, skip);
         let released = changed(&running, |node| node.edit_disks(|one| one.system = None));
         assert_eq!(changed(&released, |_| {}).system_array_bytes(), Some(7));

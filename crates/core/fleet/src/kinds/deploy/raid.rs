@@ -36,7 +36,10 @@ impl Arrays {
 
     /// For a deployment that has not begun.
     pub(super) fn expected(node: &NodeRecord, provided: Provided) -> Self {
-        let is_empty = (node.last_erasure()).is_some_and(|erasure| erasure.array().is_none());
+        let is_empty = node.last_erasure().is_some_and(|erasure| {
+            let has_kept = erasure.disks.iter().any(|(_, fate)| *fate == Fate::Kept);
+            !has_kept && erasure.array().is_none()
+        });
         match node.provision_state {
             Available if is_empty => Self::Erased,
             Available | DeployFailed => Self::Kept,

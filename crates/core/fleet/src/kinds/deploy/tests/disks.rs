@@ -315,12 +315,24 @@ fn the_arrays_of_a_free_machine_have_no_data_only_after_an_erasure() {
     let mut node = node();
     node.provision_state = ProvisionState::Available;
     assert_eq!(Arrays::expected(&node, Provided::default()), Arrays::Kept);
-    let (erasure, _) = ErasureRecord::of(&node, &AgentErasure::default(), true);
-    node.disks = Some(Arc::new(DiskRecord {
-        erasure: Some(erasure),
-        ..DiskRecord::default()
-    }));
-    assert_eq!(Arrays::expected(&node, Provided::default()), Arrays::Erased);
+    let report = AgentErasure {
+        inventory: to_json(&json!({"disks": [{"name": "/dev/sda"}, {"name": "/dev/sdb"}]})),
+        ..AgentErasure::default()
+    };
+    for (erased, expected) in [
+        ("/dev/sda /dev/sdb", Arrays::Erased),
+        ("/dev/sda", Arrays::Kept),
+    ] {
+        let report = AgentErasure {
+            handled: Some(erased.split(' ').map(Into::into).collect()),
+            ..report.clone()
+        };
+        node.disks = Some(Arc::new(DiskRecord {
+            erasure: Some(ErasureRecord::of(&node, &report, true).0),
+            ..DiskRecord::default()
+        }));
+        assert_eq!(Arrays::expected(&node, Provided::default()), expected);
+    }
 }
 
 #[test]
