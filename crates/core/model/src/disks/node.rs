@@ -2,7 +2,6 @@
 
 use super::record::is_array;
 use super::record::{DiskRecord, ErasureRecord, Instances, KeepReason, RemoteDisk, SystemDisk};
-use super::software_raid::named_members;
 use crate::hardware::DeployInterface;
 use crate::hardware::root_device::choice::{Hints, hints_in, matches};
 use crate::json::{Json, member};
@@ -137,39 +136,6 @@ impl NodeRecord {
             Some(system) => is_array(&system.disk.name).then_some(system.disk.size),
             None => self.disks.as_ref()?.system_array_bytes,
         }
-    }
-
-    /// Keeps the size of the system's array when the record of the system ends, until the arrays
-    /// are created again, or until a user skips further disks, which can be its members. `apply`
-    /// runs this code.
-    pub(crate) fn follow_system_array(&mut self, old: &Self) {
-        let is_erased = self.last_erasure().is_some() && self.last_erasure() != old.last_erasure();
-        let bytes = if is_erased || self.raid_config != old.raid_config {
-            None
-        } else if self.system_disk().is_none() {
-            old.system_array_bytes()
-                .filter(|_| !self.may_skip_new_member(old))
-        } else {
-            return;
-        };
-        if bytes != self.disks.as_ref().and_then(|one| one.system_array_bytes) {
-            self.edit_disks(|disks| disks.system_array_bytes = bytes);
-        }
-    }
-
-    /// Whether `skip_block_devices` has a new entry, unless its serial number is that of no member
-    /// in `raid_config`. `apply` runs this code.
-    fn may_skip_new_member(&self, old: &Self) -> bool {
-        let (before, mut added) = (skip_hints(old), skip_hints(self));
-        added.retain(|entry| !before.contains(entry));
-        added.iter().any(|entry| {
-            let members = named_members(&self.raid_config);
-            let is_other = |member: &Value| {
-                let serials = member.get("serial").zip(entry.get("serial"));
-                serials.is_some_and(|(own, skipped)| own != skipped)
-            };
-            members.is_empty() || !members.iter().all(is_other)
-        })
     }
 
     /// Stores the hints with which the disk of the system has just been written. `apply` runs this
