@@ -75,8 +75,6 @@ class Judge:
         self.mirror_width = 0
         # The disks on which it was created. One that has died can come back.
         self.mirror_disks: set[Disk] = set()
-        # Whether the user's own request has had the agent mark that mirror as the root volume.
-        self.marks_root = False
         self.before: dict[Data, Volume] = {}
         self.arrays_before: list[Array] = []
         self.partitioned: set[Disk] = set()
@@ -123,7 +121,6 @@ class Judge:
         self.has_had_instance |= self.system is not None
         self.mirror = next((one for one in self.storage.arrays() if one.maker == "agent"), None)
         if self.mirror and self.mirror not in self.arrays_before:
-            self.marks_root = work.creates_raid or (work.erases and not self.hinted)
             self.mirror_width, self.replacements = len(self.mirror.members), self.replacements - self.mirror.disks()
             self.mirror_disks = self.mirror.disks()
 
@@ -209,8 +206,6 @@ class Judge:
             # Without a RAID step, the hint decides.
             if not is_right and written is not self.hinted:
                 self.violate("true: --raid has not written the root volume", written.label)
-        elif written is self.mirror and self.hinted and self.marks_root and not self.recorded(work):
-            self.excuse("the agent prefers the root volume that it has created in this boot to a hint")
         elif (wanted := self.recorded(work) or self.hinted) and written is not wanted:
             self.violate(
                 "true: the image is not on the recorded or hinted disk", f"{written.label}, not {wanted.label}"

@@ -11,6 +11,7 @@ use super::{
     agent, by,
 };
 use baton_model::command::{LimitedWork, NodeChange};
+use baton_model::disks::hints_overrule_root_volume;
 use baton_model::driver::python::is_truthy;
 use baton_model::hardware::root_device::choice::{hints_in, impossible};
 use baton_model::hardware::{DeployInterface, Slot};
@@ -415,6 +416,8 @@ impl WorkKind for FlowWork {
         let is_unhold = matches!(self.requested, Some((Verb::Unhold, _)));
         let left_over = if is_unhold || self.flow == Flow::Deploy && agent::takes_early_boot(view) {
             Vec::new()
+        } else if self.flow == Flow::Deploy && hints_overrule_root_volume(view.node) {
+            agent::revoke(view)
         } else {
             agent::revoke_if_stale(view)
         };

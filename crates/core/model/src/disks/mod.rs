@@ -31,6 +31,7 @@ pub use remote::{RemoteDisks, without_kept_members};
 pub use root_volume::NoRootVolume;
 pub use separation::{Occasion, has_data_beside_array};
 pub use skipped::{has_skipped_disks, skipped_arrays, skips_no_raid};
+pub use software_raid::hints_overrule_root_volume;
 pub use software_raid::{has_root_array, has_software_raid, hints_name_assembled_array};
 pub use software_raid::{
     is_software_raid, software_raid, volumes, with_members, with_software_raid,

@@ -189,7 +189,9 @@ impl<'a> RemoteDisks<'a> {
         let fits = |entry: &Value| hints.map_or(Some(is_large(entry)), |all| matches(entry, all));
         let (mut kept, free): (Vec<_>, Vec<_>) =
             entries(self.inventory).partition(|entry| self.reason(entry).is_some());
-        if free.iter().any(|entry| fits(entry) == Some(true)) {
+        let skipped = skip_hints(self.node);
+        let may_be_written = |entry: &Value| is_skipped(&skipped, entry) != Some(true);
+        if (free.iter()).any(|entry| fits(entry) == Some(true) && may_be_written(entry)) {
             return None;
         }
         kept.retain(|entry| fits(entry) != Some(false));

@@ -157,6 +157,33 @@ fn the_agent_boots_again_if_a_hint_names_the_new_array_as_the_kernel_does() {
 }
 
 #[test]
+fn a_deployment_boots_again_if_the_running_agent_may_prefer_a_root_volume_to_the_hint() {
+    for (hint, keeps_agent) in [
+        (json!({"name": "/dev/md0"}), true),
+        (json!({"serial": "B"}), false),
+    ] {
+        let mut world = World::with_disks(|node| {
+            let root = json!({"raid_level": "1", "controller": "software", "is_root_volume": true});
+            node.raid_config = object(json!({"logical_disks": [root]}));
+        });
+        world.settings.fast_track = Some(Duration::from_secs(3600));
+        let info = world.record().instance_info.summary_map();
+        // An agent that stays goes on counting its steps.
+        world.agent.done = world.work(Verb::Delete, None);
+        world.edit(NodeEdit::InstanceInfo(Json::from_map(&info)));
+        world.edit(NodeEdit::Properties(object(json!({"root_device": hint}))));
+        let token = |world: &World| Ramdisk::of(world.record()).map(|one| one.token().to_owned());
+        let former = token(&world).expect("the agent runs");
+        assert_eq!(
+            world.verb(Verb::Deploy, json!({})),
+            Ok(NodeResponse::Accepted)
+        );
+        world.advance(Duration::from_secs(1));
+        assert_eq!(token(&world) == Some(former), keeps_agent, "{hint}");
+    }
+}
+
+#[test]
 fn a_disk_that_a_site_leaves_out_repeats_and_fails_only_an_owed_erasure() {
     let mut world = World::with_disks(|_| {});
     world.agent.spared = Some("/dev/sdb");

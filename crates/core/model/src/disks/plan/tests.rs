@@ -271,6 +271,20 @@ fn a_remote_disk_is_kept_unless_it_is_the_machines_own() {
 }
 
 #[test]
+fn beside_skipped_disks_only_a_lun_that_no_other_node_has_shown_gets_the_image() {
+    for (today, expected) in [("sda:A:9 sdb:L1:5", ""), ("sda:A:9 sdb:LS:5", "sdb")] {
+        let (mut own, mut other) = (node(1, &json!({})), node(2, &json!({})));
+        own.properties = to_json(&json!({"skip_block_devices": [{"serial": "A"}]}));
+        other.set_remote_disks(RemoteDisks::of(&other, &inventory("sdx:LS:5")).decide());
+        let state = ClusterState::restore([Stored::Node(Arc::new(other))]);
+        let today = inventory(today);
+        let remote = RemoteDisks::of(&own, &today).compare_with_records(&state);
+        own.set_remote_disks(remote.decide());
+        assert_eq!(kept(&own), expected);
+    }
+}
+
+#[test]
 fn an_inspection_from_before_the_upgrade_shows_a_shared_disk() {
     let (mut own, mut other) = (node(1, &json!({})), node(2, &json!({})));
     own.edit_disks(|record| record.instances = Instances::Former);
