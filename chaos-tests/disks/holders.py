@@ -21,6 +21,8 @@ class Holders:
         self.users: set[str] = set()
         # The holder of the instance that has run, until it ends.
         self.instance: str | None = None
+        # The disks that have dropped out while that instance has run. They have its data.
+        self.dropped: list[Disk] = []
         self.before: set[Data] = set()
 
     @property
@@ -36,9 +38,9 @@ class Holders:
         self.users.add(self.present)
 
     def move_instance(self) -> None:
-        """A running instance takes all that it can read to its next project."""
+        """A running instance takes all its data to its next project."""
         self.instance = self.present
-        for disk in self.storage.disks:
+        for disk in [*self.storage.disks, *self.dropped]:
             for data, _ in disk.traces:
                 self.write(data)
 
@@ -59,7 +61,7 @@ class Holders:
             self.check_overwriting(work)
             self.users = self.users if self.judge.missing else set()
         if work.releases or work.erases:
-            self.instance = None
+            self.instance, self.dropped = None, []
         for data in self.storage.contents().keys() - self.judge.before.keys():
             self.write(data)
         # Nobody outside the machine can tell how much a failed step has written.

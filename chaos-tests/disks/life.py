@@ -304,6 +304,7 @@ class Life:
     async def lose_disk(self) -> None:
         self.storage.remove(disk := self.pick_local())
         self.judge.missing.add(disk)
+        self.holders.dropped += [disk] * (self.node.state == "active")
         # baton can miss only a disk that an agent has shown.
         self.dead += [disk] * (disk in self.judge.seen)
         self.note(f"{disk.label} dies")
