@@ -3,13 +3,14 @@
 //! preview with that of the last inspection.
 
 use super::count::{arrays, entries};
+use super::lsblk::members;
 use super::node::{hints, is_skipped, skip_hints};
 use super::record::Disk;
 use super::remote::{is_kept, kept_hints};
 use super::root_volume::{
     NoRootVolume, find_new_root_volume, find_root_volume, marked_root_volume,
 };
-use super::skipped::added_hints;
+use super::skipped::{added_hints, skipped_arrays};
 use super::software_raid::{is_software, may_name, volumes};
 use super::system::{NAME_A_DISK, NoSystemDisk, find_system_disk, rebuild_disk};
 use crate::hardware::DeployInterface;
@@ -275,7 +276,16 @@ fn choice_of_agent<'a>(
     };
     let kept = disks.iter().filter(|disk| is_kept(node, disk));
     skipped.extend(kept.map(|disk| json!({"name": disk["name"]})));
-    let choice = choose(disks, hints.as_ref(), &skipped.into());
+    let mut choice = choose(disks, hints.as_ref(), &skipped.clone().into());
+    if hints.is_none() && may_take_skipped {
+        // An image on its other member would damage an array that is kept with a skipped disk.
+        let kept_arrays = skipped_arrays(node, inventory).into_iter();
+        let needed = kept_arrays.filter_map(|array| members(inventory, array));
+        skipped.extend(needed.flatten().map(|disk| json!({"name": disk["name"]})));
+        if let other @ Choice::Disk(_) = choose(disks, None, &skipped.into()) {
+            choice = other;
+        }
+    }
     let stop = match (choice, &hints) {
         (Choice::NoDisk, _) if remote.is_some() => remote,
         // The system can be on the remote disk, and the other one can have its data.

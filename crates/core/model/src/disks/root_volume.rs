@@ -118,6 +118,26 @@ pub(super) fn find_root_volume<'a>(
     }
 }
 
+/// Whether the root volume is gone, and `target_raid_config` names only disks that are in none of
+/// the remaining arrays. The agent can then create it without deleting those.
+#[must_use]
+pub fn has_room_for_root_volume(node: &NodeRecord, inventory: &Value) -> bool {
+    let wanted = volumes(&node.target_raid_config);
+    let may_be_wanted = |disk: &Value| {
+        wanted.iter().any(|volume| {
+            let named = volume["physical_disks"].as_array();
+            let named = named.filter(|named| !named.is_empty());
+            named.is_none_or(|named| named.iter().any(|member| may_name(member, disk)))
+        })
+    };
+    let is_elsewhere = |array: &Value| {
+        members(inventory, array).is_some_and(|disks| !disks.into_iter().any(may_be_wanted))
+    };
+    inventory["disks"].is_array()
+        && find_root_volume(node, inventory) == Err(NoRootVolume::Missing)
+        && arrays(inventory).all(is_elsewhere)
+}
+
 /// Returns the volume that `raid_config` marks as the root, if nothing else says where the image
 /// goes. A present system can be on another disk, and the volume can then have its data.
 pub(super) fn marked_root_volume<'a>(node: &NodeRecord, inventory: &'a Value) -> Option<&'a Value> {

@@ -7,7 +7,8 @@ use baton_model::disks::{
     APPLY_RAID, CREATE_RAID, DELETE_RAID, DiskPlan, NEXT_IMAGE, ROOT_VOLUME, Work,
 };
 use baton_model::disks::{
-    arrays, has_skipped_disks, is_software_raid, skipped_arrays, without_kept_members,
+    arrays, has_room_for_root_volume, has_skipped_disks, is_software_raid, skipped_arrays,
+    without_kept_members,
 };
 use baton_model::json::Json;
 use baton_model::machine::{AgentSteps, Flow};
@@ -52,7 +53,7 @@ pub(in crate::work) fn fit(
     }
     let done = progress.index().unwrap_or_default().min(steps.len());
     let inventory = Value::Object(found.inventory.to_map());
-    *steps = without_raid_step(std::mem::take(steps), done, &inventory);
+    *steps = sparing_arrays(&node, std::mem::take(steps), done, &inventory);
 
     // A site's own RAID steps can be for a controller, which has no remote disks.
     let has_controller = found.has_own_raid_steps
@@ -162,11 +163,23 @@ fn without_kept_disks(
 
 /// Returns the steps of a deployment, of which `done` have ended, after the agent has shown its
 /// `inventory`. The RAID step would delete every array, so a deployment to an existing root volume
-/// runs it only if the machine has none left.
-fn without_raid_step(mut steps: Vec<Value>, done: usize, inventory: &Value) -> Vec<Value> {
+/// runs it only if that volume is gone, and then deletes no array that is left.
+fn sparing_arrays(
+    node: &NodeRecord,
+    mut steps: Vec<Value>,
+    done: usize,
+    inventory: &Value,
+) -> Vec<Value> {
     if may_have_arrays(inventory) && steps.iter().any(|step| step["args"][ROOT_VOLUME] == true) {
-        let rest = steps.split_off(done.min(steps.len()));
-        steps.extend(rest.into_iter().filter(|step| name(step) != APPLY_RAID));
+        let creates = has_room_for_root_volume(node, inventory);
+        for mut step in steps.split_off(done.min(steps.len())) {
+            match name(&step) == APPLY_RAID {
+                true if creates => step["args"]["delete_existing"] = false.into(),
+                true => continue,
+                false => {}
+            }
+            steps.push(step);
+        }
     }
     steps
 }
@@ -206,6 +219,28 @@ mod tests {
     }
 
     #[test]
+    fn a_lost_root_volume_is_created_beside_an_array_on_other_disks() {
+        let disks =
+            ["A", "B", "C"].map(|one| json!({"name": format!("/dev/{one}"), "serial": one}));
+        let mut inventory =
+            json!({"disks": ([&disks[..], &[json!({"name": "/dev/md127"})]].concat())});
+        baton_model::disks::add_lsblk(&mut inventory, r#"KNAME="md127" PKNAME="C""#);
+        let raid = json!({"interface": "raid", "step": "apply_configuration", "args": {}});
+        let write = json!({"step": "write_image", "args": {ROOT_VOLUME: true}});
+        for (members, creates) in [("AB", true), ("AC", false), ("", false)] {
+            let members = Vec::from_iter(members.chars().map(|one| json!({"serial": one})));
+            let target = json!({"logical_disks": [{"physical_disks": members}]});
+            let node = NodeRecord {
+                target_raid_config: Json::parse(&target.to_string()).unwrap(),
+                ..NodeRecord::default()
+            };
+            let steps = sparing_arrays(&node, vec![raid.clone(), write.clone()], 0, &inventory);
+            assert_eq!(steps.len(), 1 + usize::from(creates), "{target}");
+            assert_eq!(steps[0]["args"]["delete_existing"] == false, creates);
+        }
+    }
+
+    #[test]
     fn the_raid_step_of_a_reinstallation_runs_only_without_any_array() {
         let raid = json!({"interface": "raid", "step": "apply_configuration"});
         for (keeps_root, done, inventory, runs) in [
@@ -217,7 +252,12 @@ mod tests {
         ] {
             let write = json!({"step": "write_image", "args": {ROOT_VOLUME: keeps_root}});
             let found = serde_json::from_str(inventory).unwrap();
-            let steps = without_raid_step(vec![raid.clone(), write], done, &found);
+            let steps = sparing_arrays(
+                &NodeRecord::default(),
+                vec![raid.clone(), write],
+                done,
+                &found,
+            );
             assert_eq!(steps.contains(&raid), runs, "{inventory}");
         }
     }

@@ -374,6 +374,20 @@ fn the_agent_gets_a_disk_beside_a_kept_lun_although_a_skipped_one_is_uncertain()
 }
 
 #[test]
+fn the_image_avoids_the_other_member_of_an_array_that_is_kept_with_a_skipped_disk() {
+    let mut node = node(1, &json!({}));
+    node.properties = to_json(&json!({"skip_block_devices": [{"serial": "B"}]}));
+    for (third, expected) in [("sdc:C:20", "/dev/sdc"), ("sdc:C:1", "/dev/sda")] {
+        let mut today = inventory(&format!("sda:A:9 sdb:B:9 md127::5 {third}"));
+        let lines = ["sda", "sdb"].map(|disk| format!(r#"KNAME="md127" PKNAME="{disk}""#));
+        crate::disks::add_lsblk(&mut today, &lines.join("\n"));
+        let plan = DiskPlan::new(&node, work(Target::Usual), &today, &Value::Null);
+        assert!(plan.names_image_disk);
+        assert!(matches!(plan.image, Choice::Disk(disk) if disk["name"] == expected));
+    }
+}
+
+#[test]
 fn a_hint_names_a_disk_by_either_link_of_its_slot() {
     let link = |name: &str| format!("/dev/disk/by-path/{name}");
     for (written, reported) in [
