@@ -28,7 +28,7 @@ pub use record::{AgentErasure, Disk, DiskRecord, ERASE_STEP, ErasureRecord, Fate
 pub use record::{Handover, Holder, Holders, Instances, KeepReason, RemoteDisk};
 pub use record::{Unerased, UnerasedDisk};
 pub use remote::{RemoteDisks, without_kept_members};
-pub use root_volume::{NoRootVolume, has_room_for_root_volume};
+pub use root_volume::{NoRootVolume, has_only_data_arrays, has_room_for_root_volume};
 pub use separation::{Occasion, has_data_beside_array};
 pub use skipped::{has_skipped_disks, skipped_arrays, skips_no_raid};
 pub use software_raid::hints_overrule_root_volume;

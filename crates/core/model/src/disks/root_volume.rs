@@ -7,6 +7,7 @@ use super::lsblk::members;
 use super::node::{hints, is_skipped, skip_hints};
 use super::record::{Disk, Instances};
 use super::software_raid::{is_software, may_name, volumes};
+use crate::hardware::root_device::choice::matches;
 use crate::node::record::NodeRecord;
 use serde_json::Value;
 use std::ops::RangeInclusive;
@@ -118,6 +119,18 @@ pub(super) fn find_root_volume<'a>(
     }
 }
 
+/// Whether no array can be the place of a system: each is on other disks than the root volume of
+/// `raid_config`, and neither the hints nor the last deployment have chosen it.
+#[must_use]
+pub fn has_only_data_arrays(node: &NodeRecord, inventory: &Value) -> bool {
+    let hints = hints(node);
+    arrays(inventory).all(|array| {
+        is_on_other_disks(node, inventory, array)
+            && array["size"].as_u64() != node.system_array_bytes()
+            && (hints.as_ref()).is_none_or(|hints| matches(array, hints) == Some(false))
+    })
+}
+
 /// Whether the root volume is gone, and `target_raid_config` names only disks that are in none of
 /// the remaining arrays. The agent can then create it without deleting those.
 #[must_use]
@@ -201,6 +214,28 @@ mod tests {
         let running = changed(&deployed, skip);
         let released = changed(&running, |node| node.edit_disks(|one| one.system = None));
         assert_eq!(changed(&released, |_| {}).system_array_bytes(), Some(7));
+    }
+
+    #[test]
+    fn an_array_on_other_known_disks_has_only_data_unless_it_had_the_system() {
+        let root = json!({"is_root_volume": true, "physical_disks": [{"serial": "A"}]});
+        let config = json!({"logical_disks": [root]}).to_string();
+        for (member, written, expected) in [("C", 9, true), ("C", 7, false), ("A", 9, false)] {
+            let disk = json!({"name": "/dev/sda", "serial": member});
+            let mut inventory = json!({"disks": [disk, {"name": "/dev/md127", "size": 7}]});
+            crate::disks::add_lsblk(&mut inventory, r#"KNAME="md127" PKNAME="sda""#);
+            let mut node = NodeRecord {
+                raid_config: Json::parse(&config).unwrap(),
+                ..NodeRecord::default()
+            };
+            let known = crate::disks::counted(&node, &inventory);
+            node.edit_disks(|one| (one.known, one.system_array_bytes) = (known, Some(written)));
+            assert_eq!(
+                has_only_data_arrays(&node, &inventory),
+                expected,
+                "{member} {written}"
+            );
+        }
     }
 
     #[test]

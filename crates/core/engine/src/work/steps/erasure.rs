@@ -74,9 +74,9 @@ fn may_delete(node: &NodeRecord, found: &AgentSteps) -> bool {
 
 /// Whether the machine may have a mirror that its deployments rely on.
 fn needs_arrays(node: &NodeRecord, inventory: &Value) -> bool {
-    !inventory["disks"].is_array()
-        || disks::has_root_array(node, inventory)
-        || disks::has_software_raid(&node.raid_config) && disks::arrays(inventory).count() > 0
+    let may_have_root =
+        disks::has_root_array(node, inventory) || disks::has_software_raid(&node.raid_config);
+    !inventory["disks"].is_array() || may_have_root && !disks::has_only_data_arrays(node, inventory)
 }
 
 /// Returns the steps of a cleaning after the agent has listed its own, which it can do more
