@@ -5,7 +5,7 @@
 use super::count::{arrays, entries};
 use super::lsblk::members;
 use super::node::{hints, is_skipped, skip_hints};
-use super::record::Disk;
+use super::record::{Disk, Instances};
 use super::remote::{is_kept, kept_hints};
 use super::root_volume::{
     NoRootVolume, find_new_root_volume, find_root_volume, marked_root_volume,
@@ -277,13 +277,16 @@ fn choice_of_agent<'a>(
     let kept = disks.iter().filter(|disk| is_kept(node, disk));
     skipped.extend(kept.map(|disk| json!({"name": disk["name"]})));
     let mut choice = choose(disks, hints.as_ref(), &skipped.clone().into());
-    if hints.is_none() && may_take_skipped {
+    // While a system is present, any other disk can have its data.
+    if hints.is_none() && may_take_skipped && node.instances() != Instances::Present {
         // An image on its other member would damage an array that is kept with a skipped disk.
         let kept_arrays = skipped_arrays(node, inventory).into_iter();
         let needed = kept_arrays.filter_map(|array| members(inventory, array));
         skipped.extend(needed.flatten().map(|disk| json!({"name": disk["name"]})));
-        if let other @ Choice::Disk(_) = choose(disks, None, &skipped.into()) {
-            choice = other;
+        if let Choice::Disk(other) = choose(disks, None, &skipped.into())
+            && too_small(other, work).is_none()
+        {
+            choice = Choice::Disk(other);
         }
     }
     let stop = match (choice, &hints) {

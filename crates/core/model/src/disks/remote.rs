@@ -197,11 +197,13 @@ impl<'a> RemoteDisks<'a> {
         kept.retain(|entry| fits(entry) != Some(false));
         let is_shared = |entry: &Value| matches!(self.reason(entry), Some(KeepReason::Shared(_)));
         let size = |entry: &Value| entry["size"].as_u64().filter(|_| hints.is_none());
-        let first = *(kept.iter()).min_by_key(|entry| (is_shared(entry), size(entry)))?;
+        let writable = kept.iter().filter(|entry| may_be_written(entry));
+        let first = *writable.min_by_key(|entry| (is_shared(entry), size(entry)))?;
         let is_path = |entry: &&Value| is_same_here(&SystemDisk::of(entry), &SystemDisk::of(first));
         let is_only = !free.iter().any(|entry| is_large(entry)) && kept.iter().all(is_path);
         // The name of a local disk can be that of a LUN at the next boot.
-        let is_hinted = hints.is_some_and(|hints| !hints.contains_key("name"));
+        let is_hinted = hints.is_some_and(|hints| !hints.contains_key("name"))
+            && !free.iter().any(|entry| fits(entry) == Some(true));
         (!is_shared(first) || is_only || is_hinted).then_some(first)
     }
 

@@ -7,7 +7,7 @@ use super::lsblk::members;
 use super::node::{hints, is_skipped, skip_hints};
 use super::record::{Disk, Instances};
 use super::software_raid::{is_software, may_name, volumes};
-use crate::hardware::root_device::choice::matches;
+use crate::hardware::root_device::choice::{matches, names_one_disk};
 use crate::node::record::NodeRecord;
 use serde_json::Value;
 use std::ops::RangeInclusive;
@@ -131,7 +131,7 @@ pub fn has_only_data_arrays(node: &NodeRecord, inventory: &Value) -> bool {
     })
 }
 
-/// Whether the root volume is gone, and `target_raid_config` names only disks that are in none of
+/// Whether the root volume is gone, and `target_raid_config` identifies disks that are in none of
 /// the remaining arrays. The agent can then create it without deleting those.
 #[must_use]
 pub fn has_room_for_root_volume(node: &NodeRecord, inventory: &Value) -> bool {
@@ -139,7 +139,9 @@ pub fn has_room_for_root_volume(node: &NodeRecord, inventory: &Value) -> bool {
     let may_be_wanted = |disk: &Value| {
         wanted.iter().any(|volume| {
             let named = volume["physical_disks"].as_array();
-            let named = named.filter(|named| !named.is_empty());
+            // After a replacement, a name or a size can fit a data disk.
+            let is_identified = |member: &Value| member.as_object().is_some_and(names_one_disk);
+            let named = named.filter(|named| !named.is_empty() && named.iter().all(is_identified));
             named.is_none_or(|named| named.iter().any(|member| may_name(member, disk)))
         })
     };

@@ -294,14 +294,13 @@ pub fn hints_name_assembled_array(node: &NodeRecord) -> bool {
     name.is_some_and(|name| name.to_string().contains("/dev/md12"))
 }
 
-/// Whether the root device hints can name another disk than the root volume of a software RAID. An
+/// Whether the root device hints identify one disk, although a software RAID has a root volume. An
 /// agent that has created this volume ignores the hints until it boots again.
 #[must_use]
 pub fn hints_overrule_root_volume(node: &NodeRecord) -> bool {
     let is_root = |volume: &Value| volume["is_root_volume"] == true;
-    let is_array = |name: &Value| name.to_string().contains("/dev/md");
     software_volumes(&node.raid_config).iter().any(is_root)
-        && hints(node).is_some_and(|hints| !hints.get("name").is_some_and(is_array))
+        && hints(node).is_some_and(|hints| names_one_disk(&hints))
 }
 
 #[cfg(test)]

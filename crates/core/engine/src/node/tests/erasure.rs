@@ -160,6 +160,7 @@ fn the_agent_boots_again_if_a_hint_names_the_new_array_as_the_kernel_does() {
 fn a_deployment_boots_again_if_the_running_agent_may_prefer_a_root_volume_to_the_hint() {
     for (hint, keeps_agent) in [
         (json!({"name": "/dev/md0"}), true),
+        (json!({"size": ">= 100"}), true),
         (json!({"serial": "B"}), false),
     ] {
         let mut world = World::with_disks(|node| {

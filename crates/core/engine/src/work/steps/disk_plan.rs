@@ -227,8 +227,13 @@ mod tests {
         baton_model::disks::add_lsblk(&mut inventory, r#"KNAME="md127" PKNAME="C""#);
         let raid = json!({"interface": "raid", "step": "apply_configuration", "args": {}});
         let write = json!({"step": "write_image", "args": {ROOT_VOLUME: true}});
-        for (members, creates) in [("AB", true), ("AC", false), ("", false)] {
-            let members = Vec::from_iter(members.chars().map(|one| json!({"serial": one})));
+        for (key, members, creates) in [
+            ("serial", "AB", true),
+            ("serial", "AC", false),
+            ("serial", "", false),
+            ("name", "AB", false),
+        ] {
+            let members = Vec::from_iter(members.chars().map(|one| json!({key: one})));
             let target = json!({"logical_disks": [{"physical_disks": members}]});
             let node = NodeRecord {
                 target_raid_config: Json::parse(&target.to_string()).unwrap(),

@@ -272,9 +272,16 @@ fn a_remote_disk_is_kept_unless_it_is_the_machines_own() {
 
 #[test]
 fn beside_skipped_disks_only_a_lun_that_no_other_node_has_shown_gets_the_image() {
-    for (today, expected) in [("sda:A:9 sdb:L1:5", ""), ("sda:A:9 sdb:LS:5", "sdb")] {
+    for (hints, today, expected) in [
+        (json!({}), "sda:A:9 sdb:L1:5", ""),
+        (json!({}), "sda:A:9 sdb:LS:5", "sdb"),
+        (json!({"size": ">= 4"}), "sda:A:9 sdb:LS:5", "sdb"),
+        (json!({}), "sda:A:9 sdb:LDATA:5 sdc:L1:20", "sdb"),
+        (json!({}), "sda:LDATA:5 sdb:LS:5", "sda sdb"),
+    ] {
         let (mut own, mut other) = (node(1, &json!({})), node(2, &json!({})));
-        own.properties = to_json(&json!({"skip_block_devices": [{"serial": "A"}]}));
+        let skipped = json!([{"serial": "A"}, {"serial": "LDATA"}]);
+        own.properties = to_json(&json!({"skip_block_devices": skipped, "root_device": hints}));
         other.set_remote_disks(RemoteDisks::of(&other, &inventory("sdx:LS:5")).decide());
         let state = ClusterState::restore([Stored::Node(Arc::new(other))]);
         let today = inventory(today);
@@ -377,7 +384,12 @@ fn the_agent_gets_a_disk_beside_a_kept_lun_although_a_skipped_one_is_uncertain()
 fn the_image_avoids_the_other_member_of_an_array_that_is_kept_with_a_skipped_disk() {
     let mut node = node(1, &json!({}));
     node.properties = to_json(&json!({"skip_block_devices": [{"serial": "B"}]}));
-    for (third, expected) in [("sdc:C:20", "/dev/sdc"), ("sdc:C:1", "/dev/sda")] {
+    for (instances, third, expected) in [
+        (Instances::Former, "sdc:C:20", "/dev/sdc"),
+        (Instances::Former, "sdc:C:1", "/dev/sda"),
+        (Instances::Present, "sdc:C:20", "/dev/sda"),
+    ] {
+        node.edit_disks(|record| record.instances = instances);
         let mut today = inventory(&format!("sda:A:9 sdb:B:9 md127::5 {third}"));
         let lines = ["sda", "sdb"].map(|disk| format!(r#"KNAME="md127" PKNAME="{disk}""#));
         crate::disks::add_lsblk(&mut today, &lines.join("\n"));
