@@ -116,8 +116,8 @@ def baton_site(program: str, options: argparse.Namespace, origin: str, farm: Far
         "BATON__CONDUCTOR__DEPLOY_RAMDISK": f"{origin}/ramdisk",
         "BATON__DEFAULT__FORCE_RAW_IMAGES": str(not options.qcow2).lower(),
         # As `baton setup` writes it.
-        "BATON__CONDUCTOR__MAX_CONCURRENT_DEPLOY": "1000",
-        "BATON__CONDUCTOR__MAX_CONCURRENT_CLEAN": "1000",
+        "BATON__CONDUCTOR__MAX_CONCURRENT_DEPLOY": "1250",
+        "BATON__CONDUCTOR__MAX_CONCURRENT_CLEAN": "1250",
         "BATON__CONDUCTOR__AUTOMATED_CLEAN": str(options.fast_track).lower(),
         "BATON__DEPLOY__FAST_TRACK": str(options.fast_track).lower(),
     }

@@ -120,7 +120,8 @@ impl Action {
                 if self != Self::Remove {
                     let disks = inventory_member(state, node.id, "disks");
                     let inspected = Value::from_iter([("disks", disks)]);
-                    let node = node.with_expected_remote_disks(state, &inspected);
+                    let gets_image = self == Self::Deploy;
+                    let node = node.with_expected_remote_disks(state, &inspected, gets_image);
                     cause = deploy::with_kept_disks(&cause, &node);
                 }
                 groups.entry(cause).or_default().push(node.label());

@@ -75,12 +75,16 @@ fn template(site: &Site, layout: &Layout) -> String {
         }
         false => "",
     };
-    let limits = match site.has_fleet_limits {
-        true => {
+    let limits = match (site.has_fleet_limits, site.is_since_0_9) {
+        (true, true) => {
+            "# `baton deploy` takes four fifths of these, after the first machine has succeeded.\n\
+             max_concurrent_deploy = 1250\nmax_concurrent_clean = 1250\n"
+        }
+        (true, false) => {
             "# `baton deploy` takes this many machines at once, after the first has succeeded.\n\
              max_concurrent_deploy = 1000\nmax_concurrent_clean = 1000\n"
         }
-        false => "",
+        (false, _) => "",
     };
     let (login, cleaning) = match site.is_since_0_9 {
         true => ("", CLEANING),

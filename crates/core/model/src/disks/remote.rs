@@ -4,9 +4,11 @@ use super::array::arrays_on;
 use super::count::{Attachment, arrays, entries};
 use super::lsblk::members;
 use super::node::{hints, is_skipped, skip_hints};
+use super::plan::NEXT_IMAGE;
 use super::record::{KeepReason, RemoteDisk, SystemDisk};
 use super::software_raid::{is_software, volumes};
 use crate::hardware::root_device::choice::{Hints, matches, names_one_disk};
+use crate::json::member;
 use crate::level::Feature;
 use crate::machine::DISK_BYTES_MIN;
 use crate::node::record::NodeRecord;
@@ -48,6 +50,8 @@ pub struct RemoteDisks<'a> {
     node: &'a NodeRecord,
     inventory: &'a Value,
     disks: Vec<RemoteDisk>,
+    /// Whether an image is going to be written.
+    gets_image: bool,
 }
 
 impl<'a> RemoteDisks<'a> {
@@ -58,10 +62,12 @@ impl<'a> RemoteDisks<'a> {
             disk: SystemDisk::of(entry),
             kept: None,
         });
+        let next_image = member(node.driver_internal_info.text(), NEXT_IMAGE);
         Self {
             node,
             inventory,
             disks: disks.collect(),
+            gets_image: node.is_deploying() || next_image.is_some(),
         }
     }
 
@@ -191,7 +197,9 @@ impl<'a> RemoteDisks<'a> {
             entries(self.inventory).partition(|entry| self.reason(entry).is_some());
         let skipped = skip_hints(self.node);
         let may_be_written = |entry: &Value| is_skipped(&skipped, entry) != Some(true);
-        if (free.iter()).any(|entry| fits(entry) == Some(true) && may_be_written(entry)) {
+        let fitting = Vec::from_iter(free.iter().filter(|entry| fits(entry) == Some(true)));
+        // A cleaning alone does not show that the machine boots from a LUN beside skipped disks.
+        if (fitting.iter()).any(|entry| may_be_written(entry) || !self.gets_image) {
             return None;
         }
         kept.retain(|entry| fits(entry) != Some(false));
@@ -202,8 +210,8 @@ impl<'a> RemoteDisks<'a> {
         let is_path = |entry: &&Value| is_same_here(&SystemDisk::of(entry), &SystemDisk::of(first));
         let is_only = !free.iter().any(|entry| is_large(entry)) && kept.iter().all(is_path);
         // The name of a local disk can be that of a LUN at the next boot.
-        let is_hinted = hints.is_some_and(|hints| !hints.contains_key("name"))
-            && !free.iter().any(|entry| fits(entry) == Some(true));
+        let is_hinted =
+            hints.is_some_and(|hints| !hints.contains_key("name")) && fitting.is_empty();
         (!is_shared(first) || is_only || is_hinted).then_some(first)
     }
 
@@ -223,8 +231,17 @@ impl NodeRecord {
     /// Returns the node with the remote disks that its next boot will probably keep, for a preview.
     /// `inspected` is the inventory of its last inspection.
     #[must_use]
-    pub fn with_expected_remote_disks(&self, state: &ClusterState, inspected: &Value) -> Self {
-        let (mut node, found) = (self.clone(), RemoteDisks::of(self, inspected));
+    pub fn with_expected_remote_disks(
+        &self,
+        state: &ClusterState,
+        inspected: &Value,
+        gets_image: bool,
+    ) -> Self {
+        let mut node = self.clone();
+        let found = RemoteDisks {
+            gets_image,
+            ..RemoteDisks::of(self, inspected)
+        };
         node.set_remote_disks(match found.is_empty() || !state.has(Feature::DiskPlans) {
             true => self.kept_disks().cloned().collect(),
             false => found.compare_with_records(state).decide(),

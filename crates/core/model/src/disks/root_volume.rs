@@ -2,12 +2,12 @@
 //! boot that has created it, and that of a controller only if the BMC has reported its WWN.
 
 use super::array::OVERHEAD_BYTES_MAX;
-use super::count::{arrays, is_known, own};
+use super::count::{arrays, entries, is_known, own};
 use super::lsblk::members;
 use super::node::{hints, is_skipped, skip_hints};
 use super::record::{Disk, Instances};
 use super::software_raid::{is_software, may_name, volumes};
-use crate::hardware::root_device::choice::{matches, names_one_disk};
+use crate::hardware::root_device::choice::{Hints, matches, names_one_disk};
 use crate::node::record::NodeRecord;
 use serde_json::Value;
 use std::ops::RangeInclusive;
@@ -153,12 +153,20 @@ pub fn has_room_for_root_volume(node: &NodeRecord, inventory: &Value) -> bool {
         && arrays(inventory).all(is_elsewhere)
 }
 
-/// Returns the volume that `raid_config` marks as the root, if nothing else says where the image
-/// goes. A present system can be on another disk, and the volume can then have its data.
+/// Whether hints that name no single disk, such as a size, choose a member of `array`.
+fn choose_member(hints: &Hints, inventory: &Value, array: &Value) -> bool {
+    let first = entries(inventory).find(|entry| matches(entry, hints) != Some(false));
+    !hints.contains_key("name")
+        && !names_one_disk(hints)
+        && (first.zip(members(inventory, array))).is_some_and(|(disk, all)| all.contains(&disk))
+}
+
+/// Returns the volume that `raid_config` marks as the root, unless the hints choose another place
+/// than its disks. A present system can be on another disk, and the volume can then have its data.
 pub(super) fn marked_root_volume<'a>(node: &NodeRecord, inventory: &'a Value) -> Option<&'a Value> {
     let all = volumes(&node.raid_config);
     let root = all.iter().find(|one| one["is_root_volume"] == true)?;
-    if hints(node).is_some() || node.instances() == Instances::Present {
+    if node.instances() == Instances::Present {
         return None;
     }
     let volume = match is_software(root) {
@@ -173,7 +181,8 @@ pub(super) fn marked_root_volume<'a>(node: &NodeRecord, inventory: &'a Value) ->
             only
         }
     };
-    (is_skipped(&skip_hints(node), volume) == Some(false)).then_some(volume)
+    let is_wanted = hints(node).is_none_or(|hints| choose_member(&hints, inventory, volume));
+    (is_wanted && is_skipped(&skip_hints(node), volume) == Some(false)).then_some(volume)
 }
 
 #[cfg(test)]

@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn the_raid_step_of_a_reinstallation_runs_only_without_any_array() {
+    fn the_raid_step_of_a_reinstallation_runs_only_without_a_root_volume() {
         let raid = json!({"interface": "raid", "step": "apply_configuration"});
         for (keeps_root, done, inventory, runs) in [
             (true, 0, r#"{"disks": [{"name": "/dev/md127"}]}"#, false),

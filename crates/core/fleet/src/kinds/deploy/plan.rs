@@ -55,7 +55,7 @@ impl Plan {
             findings.push(Finding::doubt("its inventory was not compared").with(error.to_string()));
             Value::Null
         });
-        let node = &node.with_expected_remote_disks(state, &inventory);
+        let node = &node.with_expected_remote_disks(state, &inventory, true);
 
         let volumes = raid::wanted(node, arrays).filter(|_| !wanted.keeps_data);
         let created = volumes.as_ref().filter(|_| wanted.raid);

@@ -44,13 +44,17 @@ fn record_first(node: &mut NodeRecord, disks: &str) {
 
 /// Returns the disk that baton names, `agent` if it chooses, or the kind of the stop.
 fn outcome(node: &NodeRecord, work: Work, today: &str, inspected: &str) -> String {
-    let today = inventory(today);
-    let plan = DiskPlan::new(node, work, &today, &inventory(inspected));
+    outcome_on(node, work, &inventory(today), inspected)
+}
+
+fn outcome_on(node: &NodeRecord, work: Work, today: &Value, inspected: &str) -> String {
+    let plan = DiskPlan::new(node, work, today, &inventory(inspected));
     match (plan.stop, plan.image) {
         (Some(Stop::SystemDisk(NoSystemDisk::Unrecorded)), _) => "unrecorded".to_owned(),
         (Some(Stop::SystemDisk(_) | Stop::RootVolume(..)), _) => "uncertain".to_owned(),
         (Some(Stop::NoDisk | Stop::NoInventory), _) => "no disk".to_owned(),
         (Some(Stop::Remote(_)), _) => "remote".to_owned(),
+        (Some(Stop::Member(_)), _) => "member".to_owned(),
         (Some(Stop::TooSmall(..)), _) => "too small".to_owned(),
         (None, Choice::Disk(disk)) if plan.names_image_disk => {
             disk["name"].as_str().unwrap().replace("/dev/", "")
@@ -213,8 +217,13 @@ fn only_a_mismatch_that_lasts_until_the_next_boot_stops_a_cleaning() {
 
 /// Returns a node that has booted the agent, at a site whose other node has shown the LUN `LS`.
 fn booted(hints: &Value, instances: Instances, today: &str) -> NodeRecord {
-    let (mut own, mut other) = (node(1, hints), node(2, &json!({})));
+    let mut own = node(1, hints);
     own.edit_disks(|record| record.instances = instances);
+    after_boot(own, today)
+}
+
+fn after_boot(mut own: NodeRecord, today: &str) -> NodeRecord {
+    let mut other = node(2, &json!({}));
     other.set_remote_disks(RemoteDisks::of(&other, &inventory("sdx:LS:5")).decide());
     let state = ClusterState::restore([Stored::Node(Arc::new(other))]);
     let today = inventory(today);
@@ -279,15 +288,22 @@ fn beside_skipped_disks_only_a_lun_that_no_other_node_has_shown_gets_the_image()
         (json!({}), "sda:A:9 sdb:LDATA:5 sdc:L1:20", "sdb"),
         (json!({}), "sda:LDATA:5 sdb:LS:5", "sda sdb"),
     ] {
-        let (mut own, mut other) = (node(1, &json!({})), node(2, &json!({})));
+        let mut own = node(1, &json!({}));
         let skipped = json!([{"serial": "A"}, {"serial": "LDATA"}]);
         own.properties = to_json(&json!({"skip_block_devices": skipped, "root_device": hints}));
-        other.set_remote_disks(RemoteDisks::of(&other, &inventory("sdx:LS:5")).decide());
-        let state = ClusterState::restore([Stored::Node(Arc::new(other))]);
-        let today = inventory(today);
-        let remote = RemoteDisks::of(&own, &today).compare_with_records(&state);
-        own.set_remote_disks(remote.decide());
-        assert_eq!(kept(&own), expected);
+        own.provision_state = ProvisionState::WaitCallBack;
+        assert_eq!(kept(&after_boot(own, today)), expected);
+    }
+}
+
+#[test]
+fn a_cleaning_keeps_a_lun_beside_skipped_disks_unless_an_image_follows() {
+    for (info, expected) in [(json!({}), "sdb"), (json!({NEXT_IMAGE: 1}), "")] {
+        let mut own = node(1, &json!({}));
+        own.properties = to_json(&json!({"skip_block_devices": [{"serial": "A"}]}));
+        own.provision_state = ProvisionState::CleanWait;
+        own.driver_internal_info = to_json(&info);
+        assert_eq!(kept(&after_boot(own, "sda:A:9 sdb:L1:5")), expected);
     }
 }
 
@@ -380,22 +396,52 @@ fn the_agent_gets_a_disk_beside_a_kept_lun_although_a_skipped_one_is_uncertain()
     }
 }
 
+/// Returns an inventory in which `md127` is on `sda` and `sdb`.
+fn with_mirror(disks: &str) -> Value {
+    let mut today = inventory(disks);
+    let lines = ["sda", "sdb"].map(|disk| format!(r#"KNAME="md127" PKNAME="{disk}""#));
+    crate::disks::add_lsblk(&mut today, &lines.join("\n"));
+    today
+}
+
 #[test]
 fn the_image_avoids_the_other_member_of_an_array_that_is_kept_with_a_skipped_disk() {
-    let mut node = node(1, &json!({}));
-    node.properties = to_json(&json!({"skip_block_devices": [{"serial": "B"}]}));
-    for (instances, third, expected) in [
-        (Instances::Former, "sdc:C:20", "/dev/sdc"),
-        (Instances::Former, "sdc:C:1", "/dev/sda"),
-        (Instances::Present, "sdc:C:20", "/dev/sda"),
+    let (none, first) = (json!({}), json!({"serial": "A"}));
+    for (instances, hints, third, expected) in [
+        (Instances::Former, &none, "sdc:C:20", "sdc"),
+        (Instances::Former, &none, "sdc:C:1", "sda"),
+        // An adopted machine can run from that array.
+        (Instances::Present, &none, "sdc:C:20", "member"),
+        (Instances::Present, &none, "sdc:C:4", "sdc"),
+        (Instances::Present, &first, "sdc:C:20", "sda"),
     ] {
+        let mut node = node(1, &none);
+        let skipped = json!([{"serial": "B"}]);
+        node.properties = to_json(&json!({"skip_block_devices": skipped, "root_device": hints}));
         node.edit_disks(|record| record.instances = instances);
-        let mut today = inventory(&format!("sda:A:9 sdb:B:9 md127::5 {third}"));
-        let lines = ["sda", "sdb"].map(|disk| format!(r#"KNAME="md127" PKNAME="{disk}""#));
-        crate::disks::add_lsblk(&mut today, &lines.join("\n"));
-        let plan = DiskPlan::new(&node, work(Target::Usual), &today, &Value::Null);
-        assert!(plan.names_image_disk);
-        assert!(matches!(plan.image, Choice::Disk(disk) if disk["name"] == expected));
+        let today = with_mirror(&format!("sda:A:9 sdb:B:9 md127::5 {third}"));
+        let found = outcome_on(&node, work(Target::Usual), &today, "");
+        assert_eq!(found, expected, "{instances:?} {hints} {third}");
+    }
+}
+
+#[test]
+fn a_general_hint_that_fits_a_member_of_the_root_mirror_means_that_mirror() {
+    let volume = json!({"controller": "software", "raid_level": "1", "size_gb": 400, "is_root_volume": true});
+    for (hints, instances, expected) in [
+        (json!({"size": ">= 200"}), Instances::Former, "md127"),
+        (json!({"size": 500}), Instances::Never, "md127"),
+        (json!({"size": 100}), Instances::Former, "agent"),
+        (json!({"serial": "A"}), Instances::Former, "agent"),
+        (json!({"name": "/dev/sda"}), Instances::Former, "agent"),
+        (json!({"size": 500}), Instances::Present, "agent"),
+    ] {
+        let mut node = node(1, &hints);
+        node.raid_config = to_json(&json!({"logical_disks": [volume]}));
+        node.edit_disks(|record| record.instances = instances);
+        let today = with_mirror("sda:A:500 sdb:B:500 md127::399 sdc:C:100");
+        let found = outcome_on(&node, work(Target::Usual), &today, "");
+        assert_eq!(found, expected, "{hints}");
     }
 }
 
