@@ -3,13 +3,14 @@
 //! preview with that of the last inspection.
 
 use super::count::{arrays, entries};
+use super::lsblk::members;
 use super::node::{hints, is_skipped, skip_hints};
 use super::record::{Disk, Instances};
 use super::remote::{is_kept, kept_hints};
 use super::root_volume::{
     NoRootVolume, find_new_root_volume, find_root_volume, marked_root_volume,
 };
-use super::skipped::{added_hints, members_of_skipped_arrays};
+use super::skipped::{added_hints, skipped_arrays};
 use super::software_raid::{is_software, may_name, volumes};
 use super::system::{NAME_A_DISK, NoSystemDisk, find_system_disk, rebuild_disk};
 use crate::hardware::DeployInterface;
@@ -126,8 +127,8 @@ pub enum Stop {
     NoDisk,
     /// The agent would choose this remote disk, which another machine may use.
     Remote(Disk),
-    /// The agent would choose this member of a kept array, which can have the system.
-    Member(Disk),
+    /// The agent would choose this array, or this member of one, which is kept with a skipped disk.
+    SkippedArray(Disk),
     /// This disk has fewer bytes than are needed.
     TooSmall(Disk, u64),
 }
@@ -154,10 +155,10 @@ impl fmt::Display for Stop {
                 f,
                 "the image would go to {disk}, which another machine may use; {NAME_A_DISK}"
             ),
-            Self::Member(disk) => write!(
+            Self::SkippedArray(disk) => write!(
                 f,
-                "the image would go to {disk}, which is in an array with a skipped disk. To write \
-                 that array, remove its disks from skip_block_devices; or {NAME_A_DISK}"
+                "the system may be on {disk}, whose software RAID has a skipped disk. To write that \
+                 array, remove its disks from skip_block_devices; or {NAME_A_DISK}"
             ),
             Self::TooSmall(disk, needed) => write!(
                 f,
@@ -283,10 +284,20 @@ fn choice_of_agent<'a>(
     let kept = disks.iter().filter(|disk| is_kept(node, disk));
     skipped.extend(kept.map(|disk| json!({"name": disk["name"]})));
     let mut choice = choose(disks, hints.as_ref(), &skipped.clone().into());
+    let kept_arrays = skipped_arrays(node, inventory);
     // An image on its other member would damage an array that is kept with a skipped disk.
-    let needed = match hints {
-        None => members_of_skipped_arrays(node, inventory),
-        Some(_) => Vec::new(),
+    let needed = kept_arrays.iter().filter(|_| hints.is_none());
+    let needed = Vec::from_iter(
+        needed
+            .filter_map(|array| members(inventory, array))
+            .flatten(),
+    );
+    let own_skipped = skip_hints(node).into_iter().map(Value::Object).collect();
+    let avoided = match choose(disks, hints.as_ref(), &own_skipped) {
+        Choice::Disk(disk) if kept_arrays.contains(&disk) || needed.contains(&disk) => {
+            Some(Stop::SkippedArray(Disk::of(disk)))
+        }
+        _ => None,
     };
     // While a system is present, any other disk can have its data.
     if !needed.is_empty() && node.instances() != Instances::Present {
@@ -300,10 +311,9 @@ fn choice_of_agent<'a>(
     let is_rebuild_without_record = work.target == Target::Usual && node.has_unrecorded_system();
     let stop = match (choice, &hints) {
         (Choice::NoDisk, _) if remote.is_some() => remote,
-        // The system can be on the remote disk, and the other one can have its data.
-        _ if remote.is_some() && is_rebuild_without_record => remote,
-        (Choice::Disk(disk), _) if needed.contains(&disk) && is_rebuild_without_record => {
-            Some(Stop::Member(Disk::of(disk)))
+        // The system can be on the kept disk, and the other one can have its data.
+        _ if is_rebuild_without_record && (remote.is_some() || avoided.is_some()) => {
+            remote.or(avoided)
         }
         (Choice::Unknown, _) => None,
         (_, Some(hints)) if work.target == Target::NextBoot => {

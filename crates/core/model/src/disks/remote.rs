@@ -242,8 +242,12 @@ impl NodeRecord {
             gets_image,
             ..RemoteDisks::of(self, inspected)
         };
+        // Without an inventory, any LUN beside skipped disks can be the only place for the image.
+        let is_certain = |one: &&RemoteDisk| {
+            !(gets_image && self.skips_disks()) || one.kept != Some(KeepReason::NoFormerInstance)
+        };
         node.set_remote_disks(match found.is_empty() || !state.has(Feature::DiskPlans) {
-            true => self.kept_disks().cloned().collect(),
+            true => self.kept_disks().filter(is_certain).cloned().collect(),
             false => found.compare_with_records(state).decide(),
         });
         node

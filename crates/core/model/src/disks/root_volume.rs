@@ -2,10 +2,11 @@
 //! boot that has created it, and that of a controller only if the BMC has reported its WWN.
 
 use super::array::OVERHEAD_BYTES_MAX;
-use super::count::{arrays, entries, is_known, own};
+use super::count::{arrays, is_known, own};
 use super::lsblk::members;
 use super::node::{hints, is_skipped, skip_hints};
 use super::record::{Disk, Instances};
+use super::skipped::added_hints;
 use super::software_raid::{is_software, may_name, volumes};
 use crate::hardware::root_device::choice::{Hints, matches, names_one_disk};
 use crate::node::record::NodeRecord;
@@ -153,16 +154,16 @@ pub fn has_room_for_root_volume(node: &NodeRecord, inventory: &Value) -> bool {
         && arrays(inventory).all(is_elsewhere)
 }
 
-/// Whether hints that name no single disk, such as a size, choose a member of `array`.
-fn choose_member(hints: &Hints, inventory: &Value, array: &Value) -> bool {
-    let first = entries(inventory).find(|entry| matches(entry, hints) != Some(false));
+/// Whether hints that name no single disk, such as a size, fit a member of `array`.
+fn fit_a_member(hints: &Hints, inventory: &Value, array: &Value) -> bool {
+    let mut disks = members(inventory, array).into_iter().flatten();
     !hints.contains_key("name")
         && !names_one_disk(hints)
-        && (first.zip(members(inventory, array))).is_some_and(|(disk, all)| all.contains(&disk))
+        && disks.any(|disk| matches(disk, hints) == Some(true))
 }
 
-/// Returns the volume that `raid_config` marks as the root, unless the hints choose another place
-/// than its disks. A present system can be on another disk, and the volume can then have its data.
+/// Returns the volume that `raid_config` marks as the root, unless it is kept, or the hints choose
+/// another place. A present system can be on another disk, and the volume can then have its data.
 pub(super) fn marked_root_volume<'a>(node: &NodeRecord, inventory: &'a Value) -> Option<&'a Value> {
     let all = volumes(&node.raid_config);
     let root = all.iter().find(|one| one["is_root_volume"] == true)?;
@@ -181,8 +182,9 @@ pub(super) fn marked_root_volume<'a>(node: &NodeRecord, inventory: &'a Value) ->
             only
         }
     };
-    let is_wanted = hints(node).is_none_or(|hints| choose_member(&hints, inventory, volume));
-    (is_wanted && is_skipped(&skip_hints(node), volume) == Some(false)).then_some(volume)
+    let is_wanted = hints(node).is_none_or(|hints| fit_a_member(&hints, inventory, volume));
+    let skipped = [skip_hints(node), added_hints(node, inventory)].concat();
+    (is_wanted && is_skipped(&skipped, volume) == Some(false)).then_some(volume)
 }
 
 #[cfg(test)]

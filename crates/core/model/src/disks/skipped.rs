@@ -2,7 +2,7 @@
 
 use super::array::arrays_on;
 use super::count::{arrays, disks};
-use super::lsblk::{BlockDevice, members};
+use super::lsblk::BlockDevice;
 use super::node::{any_of, is_skipped, skip_hints};
 use super::record::Disk;
 use crate::hardware::root_device::choice::{Hints, has_other_link, matches};
@@ -28,19 +28,10 @@ pub fn has_skipped_disks(node: &NodeRecord, inventory: &Value) -> bool {
 /// Returns the arrays on skipped disks.
 #[must_use]
 pub fn skipped_arrays<'a>(node: &NodeRecord, inventory: &'a Value) -> Vec<&'a Value> {
-    arrays_on(node, inventory, &skipped_disks(node, inventory))
-}
-
-/// Returns the disks of [`skipped_arrays`], as far as the agent has shown them.
-pub(super) fn members_of_skipped_arrays<'a>(
-    node: &NodeRecord,
-    inventory: &'a Value,
-) -> Vec<&'a Value> {
-    if !node.skips_disks() {
-        return Vec::new();
+    match &skipped_disks(node, inventory)[..] {
+        [] => Vec::new(),
+        skipped => arrays_on(node, inventory, skipped),
     }
-    let kept = skipped_arrays(node, inventory).into_iter();
-    Vec::from_iter(kept.filter_map(|array| members(inventory, array)).flatten())
 }
 
 /// Whether the agent's deletion of software RAID, which ignores `skip_block_devices`, certainly

@@ -54,7 +54,7 @@ fn outcome_on(node: &NodeRecord, work: Work, today: &Value, inspected: &str) -> 
         (Some(Stop::SystemDisk(_) | Stop::RootVolume(..)), _) => "uncertain".to_owned(),
         (Some(Stop::NoDisk | Stop::NoInventory), _) => "no disk".to_owned(),
         (Some(Stop::Remote(_)), _) => "remote".to_owned(),
-        (Some(Stop::Member(_)), _) => "member".to_owned(),
+        (Some(Stop::SkippedArray(_)), _) => "skipped array".to_owned(),
         (Some(Stop::TooSmall(..)), _) => "too small".to_owned(),
         (None, Choice::Disk(disk)) if plan.names_image_disk => {
             disk["name"].as_str().unwrap().replace("/dev/", "")
@@ -308,6 +308,18 @@ fn a_cleaning_keeps_a_lun_beside_skipped_disks_unless_an_image_follows() {
 }
 
 #[test]
+fn a_preview_does_not_promise_to_keep_a_lun_that_can_get_the_image() {
+    let mut own = node(1, &json!({}));
+    own.properties = to_json(&json!({"skip_block_devices": [{"serial": "A"}]}));
+    let cleaned = after_boot(own, "sda:A:9 sdb:L1:5");
+    for (gets_image, expected) in [(true, ""), (false, "sdb")] {
+        let state = ClusterState::default();
+        let node = cleaned.with_expected_remote_disks(&state, &Value::Null, gets_image);
+        assert_eq!(kept(&node), expected);
+    }
+}
+
+#[test]
 fn an_inspection_from_before_the_upgrade_shows_a_shared_disk() {
     let (mut own, mut other) = (node(1, &json!({})), node(2, &json!({})));
     own.edit_disks(|record| record.instances = Instances::Former);
@@ -411,7 +423,8 @@ fn the_image_avoids_the_other_member_of_an_array_that_is_kept_with_a_skipped_dis
         (Instances::Former, &none, "sdc:C:20", "sdc"),
         (Instances::Former, &none, "sdc:C:1", "sda"),
         // An adopted machine can run from that array.
-        (Instances::Present, &none, "sdc:C:20", "member"),
+        (Instances::Present, &none, "sdc:C:20", "skipped array"),
+        (Instances::Present, &none, "sdc:C:6", "skipped array"),
         (Instances::Present, &none, "sdc:C:4", "sdc"),
         (Instances::Present, &first, "sdc:C:20", "sda"),
     ] {
@@ -426,10 +439,20 @@ fn the_image_avoids_the_other_member_of_an_array_that_is_kept_with_a_skipped_dis
 }
 
 #[test]
+fn a_root_mirror_that_is_kept_with_a_skipped_disk_gets_no_image() {
+    let volume = json!({"controller": "software", "raid_level": "1", "size_gb": 400, "is_root_volume": true});
+    let mut node = node(1, &json!({}));
+    node.properties = to_json(&json!({"skip_block_devices": [{"serial": "B"}]}));
+    node.raid_config = to_json(&json!({"logical_disks": [volume]}));
+    let today = with_mirror("sda:A:500 sdb:B:500 md127::399 sdc:C:900");
+    assert_eq!(outcome_on(&node, work(Target::Usual), &today, ""), "sdc");
+}
+
+#[test]
 fn a_general_hint_that_fits_a_member_of_the_root_mirror_means_that_mirror() {
     let volume = json!({"controller": "software", "raid_level": "1", "size_gb": 400, "is_root_volume": true});
     for (hints, instances, expected) in [
-        (json!({"size": ">= 200"}), Instances::Former, "md127"),
+        (json!({"size": ">= 100"}), Instances::Former, "md127"),
         (json!({"size": 500}), Instances::Never, "md127"),
         (json!({"size": 100}), Instances::Former, "agent"),
         (json!({"serial": "A"}), Instances::Former, "agent"),
@@ -439,7 +462,7 @@ fn a_general_hint_that_fits_a_member_of_the_root_mirror_means_that_mirror() {
         let mut node = node(1, &hints);
         node.raid_config = to_json(&json!({"logical_disks": [volume]}));
         node.edit_disks(|record| record.instances = instances);
-        let today = with_mirror("sda:A:500 sdb:B:500 md127::399 sdc:C:100");
+        let today = with_mirror("sdc:C:100 sda:A:500 sdb:B:500 md127::399");
         let found = outcome_on(&node, work(Target::Usual), &today, "");
         assert_eq!(found, expected, "{hints}");
     }
