@@ -10,7 +10,6 @@ import hashlib
 import pathlib
 import resource
 import shlex
-import struct
 import subprocess
 import sys
 import time
@@ -28,7 +27,6 @@ from cluster import until
 
 # As a storage server has them.
 DISKS = 12
-KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f"
 ONE, FREE = loader.name(7), loader.name(8)
 COMMANDS = [
     *("status", "status --json", "rack list", "cluster status", "lock list", "corrections list", "doctor"),
@@ -95,10 +93,10 @@ def free_half(cluster: Realistic) -> None:
 
 def deploy_options(directory: pathlib.Path, origin: str) -> list[str]:
     """Writes a key, and a bootable disk of 3 MiB."""
-    table = struct.pack("<4xB3xII", 0xEF, 2048, 2048) + struct.pack("<4xB3xII", 0x83, 4096, 2048)
-    disk = ((b"\xeb\xfe".ljust(446, b"\0") + table).ljust(510, b"\0") + b"\x55\xaa").ljust(3 << 20, b"\0")
+    size = 3 << 20
+    disk = install_files.boot_sector(size).ljust(size, b"\0")
     (directory / "os.raw").write_bytes(disk)
-    (directory / "key.pub").write_text(KEY)
+    (directory / "key.pub").write_text(install_files.KEY)
     checksum = hashlib.sha256(disk).hexdigest()
     return [f"--image={origin}/os.raw", f"--checksum={checksum}", f"--ssh-key={directory / 'key.pub'}"]
 

@@ -36,7 +36,6 @@ WAVE = 50
 MODELS = ("generic", "idrac", "ilo", "supermicro")
 # A cleaning without steps takes one boot of the ramdisk.
 CLEANING_S_MAX = 900
-KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f"
 
 # Ironic's defaults, with iPXE and without Neutron. Each conductor has its own web server, and so its own link.
 IRONIC = """
@@ -127,7 +126,7 @@ def baton_site(program: str, options: argparse.Namespace, origin: str, farm: Far
         first = cluster.conductors[0]
         provide_all(first.api, farm)
         key = pathlib.Path(cluster.data, "key.pub")
-        key.write_text(KEY)
+        key.write_text(files.KEY)
         command = [program, "deploy", "m*", f"--admin=127.0.0.1:{first.admin.port}", "--wait", f"--ssh-key={key}"]
         command += [f"--image={origin}/{files.IMAGE}", f"--checksum={options.sha256}"]
         command += [f"--at-once={options.at_once}"] if options.at_once else []
@@ -161,7 +160,7 @@ def ironic_site(directory: pathlib.Path, options: argparse.Namespace, origin: st
 
         def begin(number: int) -> None:
             ironic.api.must("PATCH", f"/v1/nodes/m{number}", [{"op": "add", "path": "/instance_info", "value": info}])
-            request = {"target": "active", "configdrive": {"meta_data": {"public_keys": {"0": KEY}}}}
+            request = {"target": "active", "configdrive": {"meta_data": {"public_keys": {"0": files.KEY}}}}
             ironic.api.must("PUT", f"/v1/nodes/m{number}/states/provision", request)
 
         def has_ended() -> bool:

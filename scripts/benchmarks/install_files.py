@@ -19,6 +19,7 @@ DISK_BYTES = 10 << 30
 DATA_BYTES = 1600 * MIB
 BOOT_FILES = {"kernel": 15 * MIB, "ramdisk": 400 * MIB}
 IMAGE = "system.qcow2"
+KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f"
 # The generated files stay here between runs.
 DIRECTORY = pathlib.Path(__file__).resolve().parents[2] / os.environ.get("CARGO_TARGET_DIR", "target") / "install"
 
@@ -38,14 +39,19 @@ def copy_system(root: pathlib.Path) -> None:
                     return
 
 
+def boot_sector(disk_bytes: int) -> bytes:
+    """An MBR with an EFI system partition of 1 MiB, and a Linux partition on the rest."""
+    partitions = [(0xEF, 2048, 2048), (0x83, 4096, disk_bytes // 512 - 4096)]
+    table = b"".join(struct.pack("<4xB3xII", *partition) for partition in partitions)
+    return (b"\xeb\xfe".ljust(446, b"\0") + table).ljust(510, b"\0") + b"\x55\xaa"
+
+
 def make_image(target: pathlib.Path) -> None:
-    """A compressed qcow2 file, like a cloud image: an EFI system partition of 1 MiB, and ext4 on the rest."""
+    """A compressed qcow2 file with ext4, like a cloud image."""
     with tempfile.TemporaryDirectory(dir=DIRECTORY) as directory:
         root, raw, packed = (pathlib.Path(directory, name) for name in ("root", "raw", "qcow2"))
         copy_system(root)
-        partitions = [(0xEF, 2048, 2048), (0x83, 4096, DISK_BYTES // 512 - 4096)]
-        table = b"".join(struct.pack("<4xB3xII", *partition) for partition in partitions)
-        raw.write_bytes((b"\xeb\xfe".ljust(446, b"\0") + table).ljust(510, b"\0") + b"\x55\xaa")
+        raw.write_bytes(boot_sector(DISK_BYTES))
         os.truncate(raw, DISK_BYTES)
         size = f"{DISK_BYTES // MIB - 2}M"
         subprocess.run(["mkfs.ext4", "-qF", "-E", f"offset={2 * MIB}", "-d", root, raw, size], check=True)
