@@ -27,7 +27,14 @@ groups:
           runbook: docs/how-to/lose-quorum-and-recover.md
       - alert: BatonNeedsAttention
         # The causes that are left out have rules of their own.
-        expr: max by (job, site, cause) (baton_attention{cause!~"no_leader|other_cluster|conductor_down|impaired|certificate|disk_space|quota|damaged_data|hold|held|rollout_stopped|no_conductor|stale_power|crashes|failed_stop|rack_health"}) > 0
+        # In a large fleet, some BMC has always just missed a read. That counts only once a power state is stale.
+        expr: >-
+          max by (job, site, cause) (baton_attention{cause!~"no_leader|other_cluster|conductor_down|impaired|certificate|disk_space|quota|damaged_data|hold|held|rollout_stopped|no_conductor|stale_power|crashes|failed_stop|rack_health"}) > 0
+          unless (
+            max by (job, site, cause) (baton_attention{cause="silent_bmc"})
+            and on (job, site) sum by (job, site) (baton_power_state_stale_nodes) == 0
+            and on (job, site) sum by (job, site) (baton_power_state_nodes{read_by="sync"}) > 0
+          )
         for: 5m
         labels: {severity: warning}
         annotations:

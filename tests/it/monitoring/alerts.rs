@@ -61,6 +61,11 @@ fn a_healthy_site_is_calm_and_failures_and_lost_conductors_raise_alerts() {
         );
     }
 
+    let silent = ("baton_attention", "cause=\"silent_bmc\"", 3.0);
+    assert_eq!(monitor.alerts_with(&[silent]), [""; 0]);
+    let lasting = monitor.alerts_with(&[silent, ("baton_power_state_stale_nodes", "", 1.0)]);
+    assert!(lasting.concat().contains("silent_bmc"), "{lasting:?}");
+
     // Nova undeploys a failed node at once, so a scrape may never see its state.
     for name in names(0..6) {
         dev.set(

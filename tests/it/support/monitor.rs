@@ -161,6 +161,16 @@ impl Monitor {
         !self.evaluate(&self.before, STEPS, query).is_empty()
     }
 
+    /// Returns the alerts that fire if the first conductor reports these values from now on.
+    pub(crate) fn alerts_with(&self, values: &[(&str, &str, f64)]) -> Vec<String> {
+        let mut after = self.before.clone();
+        for (name, labels, value) in values {
+            let key = ((*name).to_owned(), format!("instance=\"c1\",{labels}"));
+            assert!(after.insert(key, *value).is_some(), "{name}");
+        }
+        self.alerts(&after, STEPS)
+    }
+
     /// Waits until each of these alerts, or `BatonNeedsAttention` with each of these causes, fires.
     #[track_caller]
     pub(crate) fn await_alerts(&self, wanted: &[&str]) {
