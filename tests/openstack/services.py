@@ -12,6 +12,7 @@ import os
 import pathlib
 import re
 import shutil
+import signal
 import socket
 import subprocess
 import sys
@@ -163,7 +164,8 @@ class Stack:
         try:
             process.wait(20)
         except subprocess.TimeoutExpired:
-            process.kill()
+            # The workers of cinder-volume outlive their parent.
+            os.killpg(process.pid, signal.SIGKILL)
 
     def stop(self) -> None:
         for process in reversed(self.running.values()):
