@@ -15,6 +15,11 @@ use crate::node::record::NodeRecord;
 use serde_json::{Map, Value};
 use std::sync::Arc;
 
+/// The argument of an undeployment or a cleaning after which an image is written, and the key of
+/// `driver_internal_info` that keeps it until the agent has shown its disks. The value is
+/// [`super::Work::needed_bytes`], or `false` if the disks are not compared with the image.
+pub const NEXT_IMAGE: &str = "baton_next_image";
+
 /// The keys of `instance_info` that tell one installation from another. `apply` uses them.
 const OF_INSTALLATION: [&str; 5] = [
     "baton_deploy_digest",

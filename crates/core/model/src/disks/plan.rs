@@ -28,11 +28,6 @@ pub const SAME_DISK: &str = "baton_same_disk";
 /// to its root volume.
 pub const ROOT_VOLUME: &str = "baton_root_volume";
 
-/// The argument of an undeployment or a cleaning after which an image is written, and the key of
-/// `driver_internal_info` that keeps it until the agent has shown its disks. The value is
-/// [`Work::needed_bytes`], or `false` if the disks are not compared with the image.
-pub const NEXT_IMAGE: &str = "baton_next_image";
-
 /// The steps that install a system.
 const INSTALLING: [&str; 2] = ["deploy.write_image", "deploy.execute_bootc_install"];
 

@@ -3,8 +3,7 @@
 use super::array::arrays_on;
 use super::count::{Attachment, arrays, entries};
 use super::lsblk::members;
-use super::node::{hints, is_skipped, skip_hints};
-use super::plan::NEXT_IMAGE;
+use super::node::{NEXT_IMAGE, hints, is_skipped, skip_hints};
 use super::record::{KeepReason, RemoteDisk, SystemDisk};
 use super::software_raid::{is_software, volumes};
 use crate::hardware::root_device::choice::{Hints, matches, names_one_disk};

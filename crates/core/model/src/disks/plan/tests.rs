@@ -1,7 +1,7 @@
 //! Tests of the plan for a machine's disks.
 
 use super::*;
-use crate::disks::{Instances, RemoteDisks, SystemDisk, without_kept_members};
+use crate::disks::{Instances, NEXT_IMAGE, RemoteDisks, SystemDisk, without_kept_members};
 use crate::ids::{NodeId, WallMs};
 use crate::json::Json;
 use crate::node::provision::ProvisionState;
