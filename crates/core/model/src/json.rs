@@ -5,9 +5,10 @@
 //! bincode, which does not support `serde_json::Value`.
 
 use crate::level::Since;
-use serde::de::{DeserializeOwned, Error as _, IgnoredAny};
+use serde::de::{Error as _, IgnoredAny};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
+use std::borrow::Cow;
 use std::fmt;
 
 /// The text of an empty object, shared by all the many empty fields.
@@ -191,8 +192,12 @@ pub fn parse_bounded(text: &[u8]) -> Result<Value, serde_json::Error> {
 
 /// Returns the keys of a valid JSON object, each with the unparsed text of its value. The values
 /// are not parsed because that can take thirty times the memory of the text.
-pub fn members(mut rest: &str) -> impl Iterator<Item = (String, &str)> {
-    fn next<'a, T: DeserializeOwned>(rest: &mut &'a str) -> Option<(T, &'a str)> {
+pub fn members(mut rest: &str) -> impl Iterator<Item = (Cow<'_, str>, &str)> {
+    /// Only a key with an escape sequence is copied.
+    #[derive(Deserialize)]
+    struct Key<'a>(#[serde(borrow)] Cow<'a, str>);
+
+    fn next<'a, T: Deserialize<'a>>(rest: &mut &'a str) -> Option<(T, &'a str)> {
         let text = rest
             .trim_start()
             .strip_prefix(['{', ':', ','])?
@@ -203,7 +208,11 @@ pub fn members(mut rest: &str) -> impl Iterator<Item = (String, &str)> {
         *rest = after;
         Some((value, read))
     }
-    std::iter::from_fn(move || Some((next(&mut rest)?.0, next::<IgnoredAny>(&mut rest)?.1)))
+    std::iter::from_fn(move || {
+        let (Key(key), _) = next(&mut rest)?;
+        let (IgnoredAny, text) = next(&mut rest)?;
+        Some((key, text))
+    })
 }
 
 /// Returns the text of one member of a valid JSON object, without reading those after it.
@@ -213,10 +222,10 @@ pub fn member<'a>(object: &'a str, name: &str) -> Option<&'a str> {
 }
 
 /// Parses only the wanted members of a valid JSON object.
-pub(crate) fn parse_members(text: &str, is_wanted: fn(&str) -> bool) -> Map<String, Value> {
+pub(crate) fn parse_members(text: &str, is_wanted: impl Fn(&str) -> bool) -> Map<String, Value> {
     let wanted = members(text).filter(|(key, _)| is_wanted(key));
     wanted
-        .filter_map(|(key, value)| Some((key, serde_json::from_str(value).ok()?)))
+        .filter_map(|(key, value)| Some((key.into(), serde_json::from_str(value).ok()?)))
         .collect()
 }
 

@@ -11,10 +11,10 @@ use baton_admin_types::Impact;
 use clap::ValueEnum;
 use clap::builder::{NonEmptyStringValueParser, PossibleValue, TypedValueParser};
 use clap_complete::engine::ArgValueCompleter;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use std::collections::{BTreeMap, HashMap};
 use std::ffi::OsStr;
-use std::fmt::Write as _;
+use std::fmt::{self, Write as _};
 use std::net::IpAddr;
 
 /// Number of names in one request for details, which keeps its URL below 16 KiB.
@@ -284,41 +284,59 @@ fn inventory_file(rows: &[Row]) -> String {
     baton_inventory::write_csv(&header, &rows.iter().map(cells).collect::<Vec<_>>())
 }
 
-/// Writes a value in YAML. Ansible would evaluate a text without the tag as a template.
-fn yaml(value: &Value) -> String {
-    let text = match value {
-        Value::String(text) => text,
-        Value::Array(items) => {
-            return format!("[{}]", Vec::from_iter(items.iter().map(yaml)).join(", "));
-        }
-        Value::Object(fields) => {
-            let pairs = fields.iter().map(|(key, value)| {
-                // A tenant can choose the keys in `extra`.
-                let is_plain = !key.is_empty() && *key == identifier(key);
-                let key = if is_plain {
-                    key.clone()
-                } else {
-                    yaml(&json!(key))
-                };
-                format!("{key}: {}", yaml(value))
-            });
-            return format!("{{{}}}", Vec::from_iter(pairs).join(", "));
-        }
-        _ => return value.to_string(),
-    };
-    let mut quoted = String::with_capacity(text.len() + 16) + "!unsafe \"";
-    for letter in text.chars() {
-        match letter {
-            ' '..='~' if !matches!(letter, '"' | '\\') => quoted.push(letter),
-            _ => write!(quoted, "\\U{:08x}", u32::from(letter)).unwrap_or_default(),
+/// A value in YAML.
+struct Yaml<'a>(&'a Value);
+
+impl fmt::Display for Yaml<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let separator = |index: usize| if index == 0 { "" } else { ", " };
+        match self.0 {
+            Value::String(text) => write_yaml_text(f, text),
+            Value::Array(items) => {
+                f.write_char('[')?;
+                for (index, item) in items.iter().enumerate() {
+                    write!(f, "{}{}", separator(index), Yaml(item))?;
+                }
+                f.write_char(']')
+            }
+            Value::Object(fields) => {
+                f.write_char('{')?;
+                for (index, (key, value)) in fields.iter().enumerate() {
+                    f.write_str(separator(index))?;
+                    // A tenant can choose the keys in `extra`.
+                    if !key.is_empty() && key.chars().all(is_of_identifier) {
+                        f.write_str(key)?;
+                    } else {
+                        write_yaml_text(f, key)?;
+                    }
+                    write!(f, ": {}", Yaml(value))?;
+                }
+                f.write_char('}')
+            }
+            other => other.fmt(f),
         }
     }
-    quoted + "\""
+}
+
+/// Ansible would evaluate a text without the tag as a template.
+fn write_yaml_text(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
+    f.write_str("!unsafe \"")?;
+    for letter in text.chars() {
+        match letter {
+            ' '..='~' if !matches!(letter, '"' | '\\') => f.write_char(letter)?,
+            _ => write!(f, "\\U{:08x}", u32::from(letter))?,
+        }
+    }
+    f.write_char('"')
+}
+
+const fn is_of_identifier(letter: char) -> bool {
+    letter.is_ascii_alphanumeric() || letter == '_'
 }
 
 /// Returns a text as part of the name of a variable or a group.
 fn identifier(text: &str) -> String {
-    text.replace(|letter: char| !letter.is_ascii_alphanumeric(), "_")
+    text.replace(|letter| !is_of_identifier(letter), "_")
 }
 
 fn ansible(rows: &[Row], chosen: &[Column]) -> String {
@@ -339,7 +357,7 @@ fn ansible(rows: &[Row], chosen: &[Column]) -> String {
             .chain(facts)
             .filter(|(_, value)| !value.is_null())
         {
-            writeln!(text, "      {key}: {}", yaml(&value)).unwrap_or_default();
+            writeln!(text, "      {key}: {}", Yaml(&value)).unwrap_or_default();
         }
         for (column, key) in &groupings {
             if let Value::String(value) = column.of(row) {
@@ -439,7 +457,7 @@ impl AdminClient {
         let keys: Vec<String> = chosen.iter().map(Column::key).collect();
         let values = |row| chosen.iter().map(move |column| column.of(row));
         let texts = |row| chosen.iter().map(move |column| column.text(row));
-        let text = match format {
+        let mut text = match format {
             Format::Inventory if chosen.is_empty() => {
                 let details = Vec::from_iter(rows.iter().map(|(_, details)| details));
                 self.full_inventory(&details).await?
@@ -463,10 +481,8 @@ impl AdminClient {
             Format::Ansible if chosen.is_empty() => ansible(&rows, &Column::all_facts()),
             Format::Ansible => ansible(&rows, chosen),
             Format::Json => {
-                let objects = rows
-                    .iter()
-                    .map(|row| Map::from_iter(keys.iter().cloned().zip(values(row))));
-                pretty(objects.map(Value::Object))
+                let object = |row| BTreeMap::from_iter(keys.iter().zip(values(row)));
+                pretty(rows.iter().map(object))
             }
             Format::Table => {
                 let shown =
@@ -479,6 +495,7 @@ impl AdminClient {
                 columns(&[header].into_iter().chain(cells).collect::<Vec<_>>())
             }
         };
-        Ok(text.trim_end().to_owned())
+        text.truncate(text.trim_end().len());
+        Ok(text)
     }
 }

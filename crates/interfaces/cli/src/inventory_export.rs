@@ -4,7 +4,7 @@ use super::{AdminClient, ClientError};
 use baton_admin_types::Details;
 use baton_inventory::{exported_node_fields, exported_port_fields, write_node, write_port};
 use baton_terminal::output;
-use serde::Serializer as _;
+use serde::{Serialize, Serializer as _};
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 const SINGLE_NODES_MAX: usize = 200;
 
 /// Formats a list as indented JSON, with only one of its items in memory.
-pub(super) fn pretty(items: impl Iterator<Item = Value>) -> String {
+pub(super) fn pretty(items: impl Iterator<Item = impl Serialize>) -> String {
     let mut text = Vec::new();
     let written = serde_json::Serializer::pretty(&mut text).collect_seq(items);
     written.expect("the keys of a JSON value are strings");

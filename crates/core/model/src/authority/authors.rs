@@ -9,7 +9,7 @@
 //! value, the hash no longer matches. The value then has no author, and is treated as in the
 //! versions of baton that stored no authors.
 
-use crate::json::Json;
+use crate::json::{Json, parse_members};
 use crate::machine::Tenant;
 use crate::node::edit::NodeEdit;
 use crate::node::kept::Kept;
@@ -112,8 +112,8 @@ pub(super) type Values = BTreeMap<String, Value>;
 
 /// Returns the values that `info` has for `keys`, each under the path `<field>/<key>`.
 fn values_in(field: &str, info: &Json, keys: &[&str]) -> Values {
-    let all = info.to_map().into_iter();
-    all.filter(|(key, _)| keys.contains(&key.as_str()))
+    let found = parse_members(info.text(), |key| keys.contains(&key)).into_iter();
+    found
         .map(|(key, value)| (format!("{field}/{key}"), value))
         .collect()
 }

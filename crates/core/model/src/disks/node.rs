@@ -73,6 +73,12 @@ impl NodeRecord {
         self.disks.as_ref()?.erasure.as_ref()
     }
 
+    /// Whether an image follows the present or the last cleaning; see [`NEXT_IMAGE`].
+    #[must_use]
+    pub fn expects_image(&self) -> bool {
+        crate::json::member(self.driver_internal_info.text(), NEXT_IMAGE).is_some()
+    }
+
     /// Returns the disks that an erasure has to find.
     #[must_use]
     pub fn known_disks(&self) -> &[super::Disk] {

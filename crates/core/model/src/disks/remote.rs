@@ -3,11 +3,10 @@
 use super::array::arrays_on;
 use super::count::{Attachment, arrays, entries};
 use super::lsblk::members;
-use super::node::{NEXT_IMAGE, hints, is_skipped, skip_hints};
+use super::node::{hints, is_skipped, skip_hints};
 use super::record::{KeepReason, RemoteDisk, SystemDisk};
 use super::software_raid::{is_software, volumes};
 use crate::hardware::root_device::choice::{Hints, matches, names_one_disk};
-use crate::json::member;
 use crate::level::Feature;
 use crate::machine::DISK_BYTES_MIN;
 use crate::node::record::NodeRecord;
@@ -61,12 +60,11 @@ impl<'a> RemoteDisks<'a> {
             disk: SystemDisk::of(entry),
             kept: None,
         });
-        let next_image = member(node.driver_internal_info.text(), NEXT_IMAGE);
         Self {
             node,
             inventory,
             disks: disks.collect(),
-            gets_image: node.is_deploying() || next_image.is_some(),
+            gets_image: node.is_deploying() || node.expects_image(),
         }
     }
 

@@ -211,8 +211,7 @@ impl NodeRecord {
     /// Whether the node has an allocation that outlasts the running undeployment, because another
     /// image follows. `apply` runs this code.
     pub(crate) fn keeps_allocation(&self) -> bool {
-        let info = || self.driver_internal_info.to_map();
-        self.allocation_uuid.is_some() && info().contains_key(crate::disks::NEXT_IMAGE)
+        self.allocation_uuid.is_some() && self.expects_image()
     }
 }
 

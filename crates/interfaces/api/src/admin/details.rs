@@ -15,6 +15,7 @@ use baton_model::driver::BmcTarget;
 use baton_model::driver::redfish::SERVICE_ROOT;
 use baton_model::hardware::bmc_target;
 use baton_model::ids::NodeId;
+use baton_model::json::members;
 use baton_model::nic;
 use baton_model::node::record::NodeRecord;
 use baton_model::state::ClusterState;
@@ -22,7 +23,7 @@ use baton_model::stored_inventory::inventory_text;
 use baton_model::text::one_line;
 use baton_model::url::Url;
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// Maximum number of nodes in a request: the rows of the dashboard's table.
 const NODES_MAX: usize = 200;
@@ -34,19 +35,48 @@ const TEXT_CHARS_MAX: usize = 80;
 const DISKS_MAX: usize = 256;
 
 /// The parts of an inventory that are shown. The rest is skipped without being stored.
-#[derive(Default, Deserialize)]
-#[serde(default)]
+#[derive(Default)]
 struct Inventory {
     system_vendor: Value,
-    cpu: Value,
+    cpu: Cpu,
     memory: Value,
-    disks: Value,
+    disks: Vec<Disk>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Cpu {
+    count: Value,
+    model_name: Value,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Disk {
+    model: Value,
+    serial: Value,
+    size: Value,
 }
 
 impl Inventory {
     /// The list of problems names a damaged inventory, which is empty here.
     fn of(state: &ClusterState, node: NodeId) -> Self {
-        serde_json::from_str(&inventory_text(state, node).unwrap_or_default()).unwrap_or_default()
+        Self::parse(&inventory_text(state, node).unwrap_or_default())
+    }
+
+    /// A part of another type is empty.
+    fn parse(inventory: &str) -> Self {
+        let mut parts = Self::default();
+        for (key, text) in members(inventory) {
+            match &*key {
+                "system_vendor" => parts.system_vendor = text.parse().unwrap_or_default(),
+                "cpu" => parts.cpu = serde_json::from_str(text).unwrap_or_default(),
+                "memory" => parts.memory = text.parse().unwrap_or_default(),
+                "disks" => parts.disks = serde_json::from_str(text).unwrap_or_default(),
+                _ => {}
+            }
+        }
+        parts
     }
 
     /// Returns the maker and the product. `maker` is used if the inventory names none.
@@ -97,20 +127,22 @@ pub(super) fn image_source(info: &Value) -> Option<&str> {
         .or_else(|| info["boot_iso"].as_str())
 }
 
+/// Returns the disks of the inventory, or else those that the deploy agent has listed.
 fn disks_of(node: &NodeRecord, inventory: &Inventory) -> Vec<wire::DiskDetails> {
-    let inspected = inventory.disks.as_array().filter(|all| !all.is_empty());
-    let known = inspected
-        .is_none()
-        .then(|| serde_json::json!(node.known_disks()));
-    let all = inspected.or(known.as_ref().and_then(Value::as_array));
-    let all = all.into_iter().flatten();
-    let disk = |disk: &Value| {
+    let known = node.known_disks().iter().map(|disk| Disk {
+        model: json!(disk.model),
+        serial: json!(disk.serial),
+        size: json!(disk.size),
+    });
+    let known = Vec::from_iter(known.take_while(|_| inventory.disks.is_empty()));
+    let disk = |disk: &Disk| {
         Some(wire::DiskDetails {
-            model: text(&disk["model"]),
-            serial: text(&disk["serial"]),
-            size: number(&disk["size"])?,
+            model: text(&disk.model),
+            serial: text(&disk.serial),
+            size: number(&disk.size)?,
         })
     };
+    let all = inventory.disks.iter().chain(&known);
     all.filter_map(disk).take(DISKS_MAX).collect()
 }
 
@@ -125,8 +157,7 @@ fn details(
     let properties = Value::Object(node.properties.to_map());
     let vendor = &inventory.system_vendor;
     let model = inventory.model(&properties["vendor"]);
-    let disks = inventory.disks.as_array().into_iter().flatten();
-    let sizes = disks.filter_map(|disk| number(&disk["size"]));
+    let sizes = inventory.disks.iter().filter_map(|disk| number(&disk.size));
     let mut disk_bytes: Vec<u64> = sizes.take(DISKS_MAX).collect();
     if disk_bytes.is_empty() {
         disk_bytes.extend(number(&properties["local_gb"]).map(|gb| gb.saturating_mul(1 << 30)));
@@ -191,8 +222,8 @@ fn details(
         retired: node.retired,
         name: node.label(),
         model,
-        cpus: number(&properties["cpus"]).or_else(|| number(&inventory.cpu["count"])),
-        cpu_model: text(&inventory.cpu["model_name"]),
+        cpus: number(&properties["cpus"]).or_else(|| number(&inventory.cpu.count)),
+        cpu_model: text(&inventory.cpu.model_name),
         memory_mb: number(&properties["memory_mb"])
             .or_else(|| number(&inventory.memory["physical_mb"])),
         disk_bytes,
@@ -238,7 +269,6 @@ mod tests {
     use super::*;
     use baton_model::ids::WallMs;
     use baton_model::json::Json;
-    use serde_json::json;
 
     #[test]
     fn the_name_of_an_image_has_no_credentials() {
@@ -292,7 +322,7 @@ mod tests {
             "system_vendor": {"product_name": "X100"}, "cpu": "unknown", "memory": {"physical_mb": 4096},
             "disks": [{"size": 480}, {"size": null}, {"size": 960}],
         });
-        let inventory = Inventory::deserialize(inventory).unwrap();
+        let inventory = Inventory::parse(&inventory.to_string());
         let found = details(&crate::empty_state(), &node, &inventory, &[]);
         assert_eq!(found.model.as_deref(), Some("Acme X100"));
         assert_eq!((found.cpus, found.memory_mb), (Some(16), Some(4096)));

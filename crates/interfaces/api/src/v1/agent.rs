@@ -381,7 +381,7 @@ fn parts(body: &[u8]) -> Result<impl Iterator<Item = (String, &str)>, ApiError> 
     };
     let text = str::from_utf8(body).map_err(|error| invalid(&error))?;
     serde_json::from_str::<IgnoredAny>(text).map_err(|error| invalid(&error))?;
-    Ok(members(text))
+    Ok(members(text).map(|(name, text)| (name.into_owned(), text)))
 }
 
 /// Parses the members other than `inventory` and `logs`; `None` if they are malformed or too large.

@@ -103,7 +103,7 @@ impl From<Arc<Object>> for ObjectItem {
             // `members` needs a JSON object. Every constructor of `body` has checked that it is
             // one.
             texts: members(object.json().text())
-                .map(|(key, text)| (key, text.into()))
+                .map(|(key, text)| (key.into(), text.into()))
                 .collect(),
             object,
         }

@@ -2,7 +2,7 @@
 
 use crate::work::NodeView;
 use baton_model::command::NodeChange;
-use baton_model::disks::{CleaningSteps, ERASE_PRIORITY, ERASE_STEP, Handover, NEXT_IMAGE};
+use baton_model::disks::{CleaningSteps, ERASE_PRIORITY, ERASE_STEP, Handover};
 use baton_model::disks::{Occasion, Target, Work};
 use baton_model::hardware::Provided;
 use baton_model::level::Feature;
@@ -34,7 +34,7 @@ pub(crate) fn provided(settings: &NodeSettings, node: &NodeRecord) -> Provided {
 fn occasion(node: &NodeRecord, flow: Flow) -> Occasion {
     match flow {
         Flow::Deploy => Occasion::Deployment,
-        _ if node.driver_internal_info.to_map().contains_key(NEXT_IMAGE) => Occasion::Redeployment,
+        _ if node.expects_image() => Occasion::Redeployment,
         _ => Occasion::Release,
     }
 }

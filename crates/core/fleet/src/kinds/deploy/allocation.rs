@@ -1,7 +1,6 @@
 //! Machines that an allocation has claimed. A deployment takes one that the operator names.
 
 use crate::kinds::selector_names;
-use baton_model::disks::NEXT_IMAGE;
 use baton_model::level::Feature;
 use baton_model::node::provision::ProvisionState::{DeployFailed, Error};
 use baton_model::node::record::NodeRecord;
@@ -41,7 +40,7 @@ fn is_between_images(state: &ClusterState, node: &NodeRecord) -> bool {
     let claim = node.allocation_uuid;
     let claim = claim.and_then(|id| state.objects().get(Kind::Allocation, id));
     claim.is_some_and(|claim| node.provision_updated_at > Some(claim.created_at))
-        && node.driver_internal_info.to_map().contains_key(NEXT_IMAGE)
+        && node.expects_image()
 }
 
 /// Returns the allocations whose machines a deployment takes: those that the selector names, and

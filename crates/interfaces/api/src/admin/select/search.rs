@@ -3,6 +3,7 @@
 use super::field::system_vendor;
 use crate::admin::details::model_and_serial;
 use baton_model::hardware::bmc_target;
+use baton_model::json::member;
 use baton_model::nic;
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
@@ -33,15 +34,11 @@ pub(super) fn finds(wanted: &str, state: &ClusterState, node: &NodeRecord) -> bo
         let mac = mac.replace(':', "");
         mac.ends_with(&digits) || is_long && mac.contains(&digits)
     };
+    let vendor = || serde_json::from_str::<String>(member(node.properties.text(), "vendor")?).ok();
     has(&node.label())
         || hosts(node).iter().any(|host| has(host))
         || is_mac && nic::each_port(state, node.id).any(has_mac)
-        || node
-            .properties
-            .to_map()
-            .get("vendor")
-            .and_then(|one| one.as_str())
-            .is_some_and(has)
+        || vendor().is_some_and(|text| has(&text))
         || (model_and_serial(system_vendor(state, node.id)).iter())
             .any(|text| has(text) || has(&text.replace(' ', "-")))
 }

@@ -186,8 +186,10 @@ fn parse_part(object: &str, name: Option<&str>, pointer: &str) -> Value {
 /// Returns `VENDOR:DEVICE` for each GPU; `None` if the inspection has listed no PCI devices. The
 /// deploy agent reports those in `plugin_data`, and a BMC in the inventory.
 fn gpus(body: &str) -> Option<Vec<String>> {
-    // Searching is much faster than skipping the other members.
-    body.find(r#""pci_devices":"#)?;
+    // `contains` is many times faster than `find`, and than skipping the other members.
+    if !body.contains(r#""pci_devices":"#) {
+        return None;
+    }
     let listed_in = |part| member(member(body, part)?, "pci_devices");
     let listed = listed_in("plugin_data").or_else(|| listed_in("inventory"))?;
     let devices: Vec<Value> = serde_json::from_str(listed).ok()?;
