@@ -90,10 +90,11 @@ impl BootWatch {
         let has = |kind| context.objects.iter().any(|object| object.kind == kind);
         self.method = BootMethod::of(node).or(Some(BootMethod::Network));
         self.is_found_by_bmc = is_inspecting(node) && !has(Kind::Port);
-        if Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.serves_any_machine()) {
+        let ramdisk = Ramdisk::of(node);
+        if ramdisk.as_ref().is_some_and(Ramdisk::serves_any_machine) {
             self.recognition = Recognition::Nothing;
         }
-        if Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.was_looked_up()) {
+        if ramdisk.as_ref().is_some_and(Ramdisk::was_looked_up) {
             self.advance(Stage::LookedUp);
         } else if has(Kind::Report) {
             self.advance(Stage::Loaded);

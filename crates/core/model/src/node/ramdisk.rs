@@ -8,7 +8,7 @@
 use super::provision::ProvisionState;
 use super::record::NodeRecord;
 use crate::hardware::{BootInterface, DeployInterface, PowerDriver};
-use crate::json::Json;
+use crate::json::{Json, members};
 use crate::machine::{BmcCommand, BootDevice, BootMode, Flow, PowerAction};
 use crate::secret::is_same;
 use serde::{Deserialize, Serialize};
@@ -250,10 +250,6 @@ pub struct Ramdisk {
     pub certificate: Option<Box<str>>,
 }
 
-fn text(info: &Map<String, Value>, key: &str) -> Option<Box<str>> {
-    info.get(key)?.as_str().map(Into::into)
-}
-
 /// Encodes random numbers as a token.
 #[must_use]
 pub fn secret(randomness: &[u64]) -> String {
@@ -310,12 +306,22 @@ impl Ramdisk {
         if !node.driver_internal_info.text().contains(BOOT) {
             return None;
         }
-        let info = node.driver_internal_info.to_map();
+        // Each step of a node asks, so the lists of steps are not parsed.
+        let (mut boot, mut token, mut url, mut certificate) = (None, None, None, None);
+        for (key, text) in members(node.driver_internal_info.text()) {
+            match &*key {
+                BOOT => boot = serde_json::from_str(text).ok(),
+                TOKEN => token = serde_json::from_str(text).ok(),
+                URL => url = serde_json::from_str(text).ok(),
+                CERTIFICATE => certificate = serde_json::from_str(text).ok(),
+                _ => {}
+            }
+        }
         Some(Self {
-            boot: serde_json::from_value(info.get(BOOT)?.clone()).ok()?,
-            token: text(&info, TOKEN)?,
-            url: text(&info, URL),
-            certificate: text(&info, CERTIFICATE),
+            boot: boot?,
+            token: token?,
+            url,
+            certificate,
         })
     }
 
