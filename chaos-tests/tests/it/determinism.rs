@@ -32,12 +32,6 @@ fn a_run_with_flows_is_the_same_twice() {
     });
 }
 
-#[test]
-#[ignore = "slow"]
-fn other_seeds_give_other_traces() {
-    assert_ne!(run(Plan::of(1)).digest, run(Plan::of(2)).digest);
-}
-
 mod nightly {
     use super::*;
 

@@ -1,6 +1,7 @@
 //! Tests that the simulation detects bugs. Each `Plant` is a deliberate bug. With some seed, that
 //! bug must violate the invariant that is meant to catch it.
 
+use crate::seeds::CLEAN_SEEDS;
 use baton_chaos_tests::invariants::Violation;
 use baton_chaos_tests::plant::Plant;
 use baton_chaos_tests::scenario::{Plan, run};
@@ -22,7 +23,9 @@ fn assert_found(plant: Plant, plan: fn(u64) -> Plan, is_catch: impl Fn(&Violatio
     };
     let seed = (1..=SEEDS_MAX).find(|seed| violations(*seed, plant).iter().any(&is_catch));
     let seed = seed.unwrap_or_else(|| panic!("no seed caught {plant}"));
-    assert_eq!(violations(seed, Plant::None), [], "seed {seed}");
+    if !CLEAN_SEEDS.contains(&seed) || plan(seed) != Plan::of(seed) {
+        assert_eq!(violations(seed, Plant::None), [], "seed {seed}");
+    }
 }
 
 /// Asserts that one of the invariants named in `by` catches the planted bug.

@@ -3,6 +3,11 @@
 use baton_chaos_tests::flows::Kind;
 use baton_chaos_tests::scenario::{Plan, Report, run};
 use baton_chaos_tests::seeds::{self, Arguments};
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+
+/// The seeds whose [`Plan::of`] has a test of its own.
+pub(crate) const CLEAN_SEEDS: RangeInclusive<u64> = 1..=6;
 
 pub(crate) fn assert_clean(plan: Plan) -> Report {
     let report = run(plan);
@@ -22,8 +27,12 @@ pub(crate) fn assert_clean(plan: Plan) -> Report {
 fn a_handful_of_seeds_breaks_nothing() {
     let mut done = 0;
     let mut commands = 0;
-    for seed in 1..=6 {
+    let mut traces = BTreeSet::new();
+    for seed in CLEAN_SEEDS {
         let report = assert_clean(Plan::of(seed));
+        // The first line names the seed.
+        let is_new = traces.insert(Vec::from_iter(report.trace.into_iter().skip(1)));
+        assert!(is_new, "seed {seed} repeats the trace of another seed");
         done += report.results.get("done").copied().unwrap_or(0);
         commands += report.commands;
     }
