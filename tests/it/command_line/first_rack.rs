@@ -144,13 +144,13 @@ impl Rehearsal {
         printed
     }
 
-    /// Returns all nodes, read with the `clouds.yaml` that `baton setup` has written.
+    /// Returns all nodes, sorted by name.
     pub(crate) fn nodes(&self) -> Vec<Value> {
-        let mut client = self.shell("baremetal node list --long --sort name -f json");
-        client.env("OS_CLIENT_CONFIG_FILE", "site/clouds.yaml");
-        let output = client.env("OS_CLOUD", "baton").output().unwrap();
+        let line = format!("baton api 'nodes/detail?sort_key=name' {CONFIG}");
+        let output = self.shell(&line).output().unwrap();
         assert!(output.status.success(), "{output:?}");
-        let mut nodes: Vec<Value> = serde_json::from_slice(&output.stdout).expect("a list");
+        let mut list: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+        let mut nodes: Vec<Value> = serde_json::from_value(list["nodes"].take()).expect("a list");
         // The conductor reads the health of a machine at a time of its own.
         for node in &mut nodes {
             (node["health"], node["updated_at"]) = (Value::Null, Value::Null);
@@ -203,7 +203,7 @@ impl Rehearsal {
         })
     }
 
-    /// Runs Ironic's client.
+    /// Runs Ironic's client with the `clouds.yaml` that `baton setup` has written.
     fn baremetal(&self, arguments: &str) -> String {
         self.succeeds(&format!(
             "OS_CLIENT_CONFIG_FILE=site/clouds.yaml OS_CLOUD=baton baremetal {arguments}"
@@ -218,6 +218,8 @@ fn three_commands_install_a_rack() {
     let deploy = site.shown("baton deploy");
     let printed = site.succeeds(&deploy);
     site.assert_deployed_once(40);
+    let active = site.baremetal("node list --provision-state active -f value -c name");
+    assert_eq!(active.matches("sim-").count(), 40, "{active}");
     let listed = site.succeeds(&format!("baton nodes {CONFIG}"));
     for number in 0..40 {
         let (name, up) = (

@@ -88,6 +88,8 @@ with sync_playwright() as playwright:
     )
     wrong: list[str] = []
     for scheme, width in SCREENS:
+        for former in browser.contexts:
+            former.close()
         context = browser.new_context(color_scheme=scheme, viewport={"width": width, "height": 900})
         page = context.new_page()
         page.on("console", lambda message: wrong.append(message.text))
@@ -95,7 +97,9 @@ with sync_playwright() as playwright:
         for place, seen in VIEWS.items():
             page.goto(base + "/" + place)
             expect(page.locator("#view")).to_contain_text(seen, timeout=20000)
-            found = Axe().run(page).response["violations"]
+            # The views are one document, which needs the large script only once.
+            axe = Axe("null") if page.evaluate("'axe' in window") else Axe()
+            found = axe.run(page).response["violations"]
             assert not found, (place, scheme, width, [(one["id"], one["nodes"][0]["html"]) for one in found])
             too_wide = page.evaluate("document.documentElement.scrollWidth - innerWidth")
             assert too_wide <= 0, (place, width, too_wide)

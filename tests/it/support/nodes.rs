@@ -1,6 +1,6 @@
 //! Prepares nodes of `baton dev`, and waits for their provision states.
 
-use super::{Dev, eventually};
+use super::{Dev, eventually, get};
 use serde_json::Value;
 
 /// Finds a node with this driver, sets its `image_source` to the image of `baton dev`, and returns
@@ -21,7 +21,7 @@ pub(crate) fn machine(dev: &Dev, driver: &str) -> String {
 /// that the node is in `state`.
 pub(crate) fn reaches(dev: &Dev, conductor: u8, name: &str, state: &str) -> Value {
     let node = eventually(&format!("{name} to be {state}"), || {
-        let node = dev.nodes(conductor).remove(name)?;
+        let node = get(dev.api(conductor), &format!("/v1/nodes/{name}"))?;
         let now = node["provision_state"].as_str()?;
         let has_ended = now == state || now.ends_with("failed") || now == "error";
         (has_ended && node["reservation"].is_null()).then_some(node)

@@ -15,10 +15,25 @@ from typing import Any
 from unittest import mock
 
 
+@functools.cache
+def agent_hardware() -> Any:
+    import_module("ironic_python_agent.config")
+    # It builds its grammar for each comparison of a hint, which takes longer than the comparison.
+    matcher: Any = import_module("oslo_utils.specs_matcher")
+    matcher.make_grammar = functools.cache(matcher.make_grammar)
+    return import_module("ironic_python_agent.hardware")
+
+
+def network_state(config: object) -> Any:
+    module = import_module("cloudinit.net.network_state")
+    # It writes the whole state as YAML for each link, and discards the text.
+    module.NetworkStateInterpreter.dump_network_state = lambda _: ""
+    return module.parse_net_config_data(config)
+
+
 def disk(case: dict[str, Any]) -> str | None:
     """Returns the name of the disk for the image."""
-    import_module("ironic_python_agent.config")
-    hardware = import_module("ironic_python_agent.hardware")
+    hardware = agent_hardware()
     devices = []
     for entry in case["disks"]:
         # At a deployment, the agent lists what lsblk and udev say. udev has the WWN without its extension.
@@ -26,6 +41,7 @@ def disk(case: dict[str, Any]) -> str | None:
         forms = {"serial": [serial, serial, serial and f"INTEL_{serial}"], "wwn": [wwn, wwn and wwn[:18]]}
         devices.append(hardware.BlockDevice(**(entry | forms)))
     manager = hardware.GenericHardwareManager()
+    manager.list_block_devices = lambda *_, **__: devices
     volumes = case["node"]["target_raid_config"]["logical_disks"]
     # The agent knows the root volume only in the boot that has created it.
     if case.get("creates_raid"):
@@ -34,7 +50,6 @@ def disk(case: dict[str, Any]) -> str | None:
         }
     with (
         mock.patch.object(hardware, "NODE", case["node"]),
-        mock.patch.object(manager, "list_block_devices", return_value=devices),
         contextlib.suppress(hardware.errors.DeviceNotFound, ValueError, TypeError),
     ):
         return str(manager.get_os_install_device())
@@ -49,7 +64,7 @@ def networks(case: dict[str, Any]) -> list[tuple[str, str]]:
         config = openstack.convert_net_json(case["network_data"], known_macs=names)
     except (KeyError, ValueError):
         return []
-    state = import_module("cloudinit.net.network_state").parse_net_config_data(config)
+    state = network_state(config)
     links = {link["name"]: link for link in state.iter_interfaces()}
     found = []
     for link in links.values():
@@ -97,7 +112,7 @@ def netplan(case: dict[str, Any]) -> dict[str, str]:
     """Returns what netplan makes of cloud-init's file: `files`, or an `error`."""
     openstack = import_module("cloudinit.sources.helpers.openstack")
     config = openstack.convert_net_json(case["network_data"], known_macs=case["names"])
-    state = import_module("cloudinit.net.network_state").parse_net_config_data(config)
+    state = network_state(config)
     text = import_module("cloudinit.net.netplan").Renderer({"features": []})._render_content(state)
     try:
         return {"files": generate(text)}

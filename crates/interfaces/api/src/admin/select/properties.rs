@@ -11,12 +11,10 @@ use baton_model::state::Stored;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use uuid::Uuid;
 
 const NOW: WallMs = WallMs(100_000);
-
-static POLICY: LazyLock<Policy> = LazyLock::new(Policy::default);
 
 /// Reference implementation of `*`, without regard to speed.
 fn glob(pattern: &[char], text: &[char]) -> bool {
@@ -60,7 +58,7 @@ fn fleet(name: &'static str) -> impl Strategy<Value = ClusterState> {
 
 fn chosen(state: &ClusterState, text: &str) -> Vec<NodeId> {
     let selector = Matcher {
-        reader: FieldReader::new(&POLICY, &Identity::Admin(None)),
+        reader: FieldReader::new(&Policy::default(), &Identity::Admin(None)),
         ..Matcher::parse(text).unwrap()
     };
     ids(state, |node| selector.matches(state, node, NOW))

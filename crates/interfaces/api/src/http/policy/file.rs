@@ -17,7 +17,7 @@ use baton_config::{Config, nearest, text_file};
 use serde_saphyr::options::DuplicateKeyPolicy;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 /// Maximum number of checks in one rule, including the checks of the rules that it refers to.
 /// Ironic's own rules have up to 30. Evaluating 5000 checks takes 0.1 ms.
@@ -42,7 +42,10 @@ pub struct PolicyError {
 impl Default for Policy {
     /// The rules of Ironic.
     fn default() -> Self {
-        Self::new("", &Config::default()).expect("a test reads all built-in rules")
+        static BUILT_IN: LazyLock<Policy> = LazyLock::new(|| {
+            Policy::new("", &Config::default()).expect("a test reads all built-in rules")
+        });
+        BUILT_IN.clone()
     }
 }
 
