@@ -58,13 +58,23 @@ struct Disk {
     size: Value,
 }
 
+impl Disk {
+    /// Leaves out malformed entries. Only a list that has one is parsed as a tree, which is slow.
+    fn parse_list(text: &str) -> Vec<Self> {
+        serde_json::from_str(text).unwrap_or_else(|_| {
+            let entries: Vec<Value> = serde_json::from_str(text).unwrap_or_default();
+            entries.iter().flat_map(Self::deserialize).collect()
+        })
+    }
+}
+
 impl Inventory {
     /// The list of problems names a damaged inventory, which is empty here.
     fn of(state: &ClusterState, node: NodeId) -> Self {
         Self::parse(&inventory_text(state, node).unwrap_or_default())
     }
 
-    /// A part of another type is empty.
+    /// A malformed part is empty, and does not hide the others.
     fn parse(inventory: &str) -> Self {
         let mut parts = Self::default();
         for (key, text) in members(inventory) {
@@ -72,7 +82,7 @@ impl Inventory {
                 "system_vendor" => parts.system_vendor = text.parse().unwrap_or_default(),
                 "cpu" => parts.cpu = serde_json::from_str(text).unwrap_or_default(),
                 "memory" => parts.memory = text.parse().unwrap_or_default(),
-                "disks" => parts.disks = serde_json::from_str(text).unwrap_or_default(),
+                "disks" => parts.disks = Disk::parse_list(text),
                 _ => {}
             }
         }
@@ -320,7 +330,7 @@ mod tests {
 
         let inventory = json!({
             "system_vendor": {"product_name": "X100"}, "cpu": "unknown", "memory": {"physical_mb": 4096},
-            "disks": [{"size": 480}, {"size": null}, {"size": 960}],
+            "disks": [{"size": 480}, {"size": null}, null, "/dev/sr0", {"size": 960}],
         });
         let inventory = Inventory::parse(&inventory.to_string());
         let found = details(&crate::empty_state(), &node, &inventory, &[]);
