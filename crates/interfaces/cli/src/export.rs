@@ -303,9 +303,9 @@ impl fmt::Display for Yaml<'_> {
                 f.write_char('{')?;
                 for (index, (key, value)) in fields.iter().enumerate() {
                     f.write_str(separator(index))?;
-                    // A tenant can choose the keys in `extra`.
-                    if !key.is_empty() && key.chars().all(is_of_identifier) {
-                        f.write_str(key)?;
+                    // A tenant can choose the keys in `extra`. Without quotes, `null` is no text.
+                    if key.chars().all(is_of_identifier) {
+                        write!(f, "\"{key}\"")?;
                     } else {
                         write_yaml_text(f, key)?;
                     }
@@ -497,5 +497,19 @@ impl AdminClient {
         };
         text.truncate(text.trim_end().len());
         Ok(text)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_keys_of_an_object_stay_texts_in_yaml() {
+        let value = json!({"": 1, "123": [2, null], "null": true, "{{ a }}": "b"});
+        assert_eq!(
+            Yaml(&value).to_string(),
+            r#"{"": 1, "123": [2, null], "null": true, !unsafe "{{ a }}": !unsafe "b"}"#
+        );
     }
 }
