@@ -27,9 +27,10 @@ pub(crate) fn assert_clean(plan: Plan) -> Report {
 fn a_handful_of_seeds_breaks_nothing() {
     let mut done = 0;
     let mut commands = 0;
-    let mut traces = BTreeSet::new();
+    let (mut digests, mut traces) = (BTreeSet::new(), BTreeSet::new());
     for seed in CLEAN_SEEDS {
         let report = assert_clean(Plan::of(seed));
+        assert!(digests.insert(report.digest), "the digest of seed {seed}");
         // The first line names the seed.
         let is_new = traces.insert(Vec::from_iter(report.trace.into_iter().skip(1)));
         assert!(is_new, "seed {seed} repeats the trace of another seed");
