@@ -269,9 +269,7 @@ pub(super) async fn list(
         let found = findings(&state, node, &reported, now);
         details(&state, node, &inventory.unwrap_or_default(), &found)
     });
-    Ok(JsonReply::of(&wire::FleetDetails {
-        nodes: blocking(|| details.collect()),
-    }))
+    Ok(blocking(|| JsonReply::of_nodes(details)))
 }
 
 #[cfg(test)]

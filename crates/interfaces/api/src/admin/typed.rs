@@ -9,13 +9,13 @@ use axum::extract::rejection::BytesRejection;
 use axum::extract::{FromRequest, Request};
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
-use baton_admin_types::{NodeChanged, NodeGone};
+use baton_admin_types::{Details, FleetDetails, NodeChanged, NodeGone};
 use bytes::Bytes;
 use futures_util::stream::unfold;
 use futures_util::{Stream, StreamExt as _};
 use schemars::JsonSchema;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Serialize, Serializer as _};
 use std::convert::Infallible;
 use std::marker::PhantomData;
 use std::ops::Deref;
@@ -76,6 +76,18 @@ pub(super) struct JsonReply<T>(Reply, PhantomData<T>);
 impl<T: Serialize> JsonReply<T> {
     pub(super) fn of(value: &T) -> Self {
         Self(Reply::of(value), PhantomData)
+    }
+}
+
+impl JsonReply<FleetDetails> {
+    /// Serializes each node before the next one is made, so that all reuse the same memory. New
+    /// blocks are slow to get from a conductor's fragmented heap.
+    pub(super) fn of_nodes(nodes: impl Iterator<Item = Details>) -> Self {
+        let mut body = br#"{"nodes":"#.to_vec();
+        let written = serde_json::Serializer::new(&mut body).collect_seq(nodes);
+        written.expect("all keys are strings");
+        body.push(b'}');
+        Self(Reply::json(body), PhantomData)
     }
 }
 
