@@ -208,6 +208,32 @@ fn nodes_are_edited_and_exported() {
     ));
     assert_eq!(site.succeeds("cat seen"), "198.18.0.1 {{ 6*7 }}");
 
+    // Ansible gets each value with its type.
+    let texts = [
+        "",
+        "~",
+        "null",
+        "no",
+        "0123",
+        "1.10",
+        "12:30",
+        "2027-01-09",
+        "<<",
+        "=",
+        "*",
+        "7\n",
+    ];
+    let mut extra = Value::from_iter(texts.map(|text| (text, text)));
+    extra["k".repeat(1100)] = json!([1e-7, 7, true, null]);
+    baton(&site, &format!("edit 007 --set 'extra/a:={extra}'"), true);
+    site.succeeds(&format!(
+        "baton nodes 007 --format ansible --columns name,power,extra/a {CONFIG} > hosts.yml && \
+         LC_ALL=C.UTF-8 ansible-inventory -i hosts.yml --host 007 > seen"
+    ));
+    let seen: Value = serde_json::from_str(&site.succeeds("cat seen")).unwrap();
+    assert_eq!([&seen["baton_name"], &seen["baton_power"]], ["007", "off"]);
+    assert_eq!(seen["baton_extra_a"], extra);
+
     let of = |node: &Value| json!([node["console_interface"], node["firmware_interface"]]);
     let nodes = site.nodes();
     assert_eq!(of(&nodes[0]), json!(["ipmitool-socat", "no-firmware"]));

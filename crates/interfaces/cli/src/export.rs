@@ -20,6 +20,9 @@ use std::net::IpAddr;
 /// Number of names in one request for details, which keeps its URL below 16 KiB.
 const NAMES_AT_ONCE: usize = 50;
 
+/// A key of YAML without `?` has at most 1,024 characters, and an escape sequence takes ten.
+const IMPLICIT_KEY_BYTES_MAX: usize = 100;
+
 /// The arguments of `baton nodes`.
 #[derive(Debug, clap::Args)]
 #[group(skip)]
@@ -303,24 +306,33 @@ impl fmt::Display for Yaml<'_> {
                 f.write_char('{')?;
                 for (index, (key, value)) in fields.iter().enumerate() {
                     f.write_str(separator(index))?;
-                    // A tenant can choose the keys in `extra`. Without quotes, `null` is no text.
-                    if key.chars().all(is_of_identifier) {
-                        write!(f, "\"{key}\"")?;
-                    } else {
-                        write_yaml_text(f, key)?;
+                    // A tenant can choose the keys in `extra`.
+                    if key.len() > IMPLICIT_KEY_BYTES_MAX {
+                        f.write_str("? ")?;
                     }
+                    write_yaml_text(f, key)?;
                     write!(f, ": {}", Yaml(value))?;
                 }
                 f.write_char('}')
             }
+            // YAML 1.1 would read `1e-7` as a text.
+            Value::Number(number) if number.is_f64() => write!(f, "!!float {number}"),
             other => other.fmt(f),
         }
     }
 }
 
-/// Ansible would evaluate a text without the tag as a template.
+/// The tag keeps Ansible from evaluating a text as a template. But since version 2.19, Ansible
+/// ignores the quotes of a tagged text, and so reads `on` as true and `0123` as 83. A text with only
+/// the characters of YAML's other types is no template, and gets no tag.
 fn write_yaml_text(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
-    f.write_str("!unsafe \"")?;
+    let is_of_other_type = |byte: u8| {
+        byte.is_ascii_alphanumeric() || byte.is_ascii_whitespace() || b"+-._:~=<!&*".contains(&byte)
+    };
+    if !text.bytes().all(is_of_other_type) {
+        f.write_str("!unsafe ")?;
+    }
+    f.write_char('"')?;
     for letter in text.chars() {
         match letter {
             ' '..='~' if !matches!(letter, '"' | '\\') => f.write_char(letter)?,
@@ -330,13 +342,9 @@ fn write_yaml_text(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
     f.write_char('"')
 }
 
-const fn is_of_identifier(letter: char) -> bool {
-    letter.is_ascii_alphanumeric() || letter == '_'
-}
-
 /// Returns a text as part of the name of a variable or a group.
 fn identifier(text: &str) -> String {
-    text.replace(|letter| !is_of_identifier(letter), "_")
+    text.replace(|letter: char| !letter.is_ascii_alphanumeric(), "_")
 }
 
 fn ansible(rows: &[Row], chosen: &[Column]) -> String {
@@ -497,19 +505,5 @@ impl AdminClient {
         };
         text.truncate(text.trim_end().len());
         Ok(text)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_keys_of_an_object_stay_texts_in_yaml() {
-        let value = json!({"": 1, "123": [2, null], "null": true, "{{ a }}": "b"});
-        assert_eq!(
-            Yaml(&value).to_string(),
-            r#"{"": 1, "123": [2, null], "null": true, !unsafe "{{ a }}": !unsafe "b"}"#
-        );
     }
 }

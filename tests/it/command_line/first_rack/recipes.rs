@@ -285,7 +285,7 @@ fn each_recipe_works_as_it_is_written() {
     site.prints(
         "baton nodes r1-08 --format ansible",
         true,
-        r#""serial": !unsafe "DATA"#,
+        r#""serial": "DATA"#,
     );
     let (_, printed) = site.run("baton user add pat --role admin --replace 2>&1");
     assert!(printed.contains("agent_networks"));
