@@ -323,8 +323,8 @@ impl fmt::Display for Yaml<'_> {
 }
 
 /// The tag keeps Ansible from evaluating a text as a template. But since version 2.19, Ansible
-/// ignores the quotes of a tagged text, and so reads `on` as true and `0123` as 83. A text with only
-/// the characters of YAML's other types is no template, and gets no tag.
+/// ignores the quotes of a tagged text, and so reads `on` as true and `0123` as 83. A text with
+/// only the characters of YAML's other types is no template, and gets no tag.
 fn write_yaml_text(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
     let is_of_other_type = |byte: u8| {
         byte.is_ascii_alphanumeric() || byte.is_ascii_whitespace() || b"+-._:~=<!&*".contains(&byte)
