@@ -15,6 +15,7 @@ mod mark;
 pub mod read_only;
 mod reconnect;
 pub mod redfish;
+mod refusal;
 mod transcript;
 pub mod vendor;
 

@@ -339,7 +339,7 @@ impl Bmc {
             (_, _, "Pxe") => Some(BootSource::Network),
             _ => self
                 .ipmi
-                .boots_over_network(keeps)
+                .boots_over_network(&self.core, keeps)
                 .then_some(BootSource::Network),
         }
     }

@@ -19,7 +19,7 @@ pub(crate) fn self_signed(
         .push(DnType::CommonName, common_name);
     let certificate = params.self_signed(&key)?;
     let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
-    let config = ServerConfig::builder()
+    let config = baton_config::tls::server_builder(rustls::DEFAULT_VERSIONS)
         .with_no_client_auth()
         .with_single_cert(vec![certificate.der().clone()], key)?;
     Ok((Arc::new(config), certificate.pem()))

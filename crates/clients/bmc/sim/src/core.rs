@@ -216,7 +216,10 @@ impl Core {
     pub(crate) fn shown(&mut self, now: Mono) -> PowerReading {
         match self.faults.claim(now) {
             Some(claim) => claim,
-            None => self.machine.power(now),
+            None => match self.machine.power(now) {
+                PowerReading::PoweringOn if self.personality.hides_start() => PowerReading::Off,
+                reading => reading,
+            },
         }
     }
 

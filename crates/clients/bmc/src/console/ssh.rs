@@ -139,10 +139,8 @@ async fn connect(target: &Arc<SshTarget>, port: u16) -> Result<(Handle<HostKey>,
         .and_then(interactive)
         .map_err(|error| format!("port {port}: {error}"))?;
     let hangup = Hangup(SockRef::from(&stream).try_clone()?);
-    let mut config = Config {
-        gex: client::GexParams::new(2048, 3072, 8192)?,
-        ..Config::default()
-    };
+    let mut config = Config::default();
+    config.gex = client::GexParams::new(2048, 3072, 8192)?;
     config.preferred.kex = KEY_EXCHANGES.into();
     let ssh = client::connect_stream(Arc::new(config), stream, HostKey(target.clone())).await?;
     Ok((ssh, hangup))

@@ -57,7 +57,7 @@ impl Conversation<'_> {
             None => None,
         };
         let accounts = accounts.ok_or_else(|| self.unsupported("it does not list its accounts"))?;
-        Ok(decode::members(&accounts))
+        self.members(&accounts).await
     }
 
     /// Returns the path and the ETag of the account with our user name. Ids differ between vendors,

@@ -192,8 +192,8 @@ impl Conversation<'_> {
     async fn registry_of(&mut self, bios: &Value) -> Result<Option<BiosRegistry>, BmcError> {
         let name = bios["AttributeRegistry"].as_str().unwrap_or(USUAL_NAME);
         let root = self.required(&self.root_path()?).await?;
-        let files = self.linked(&root, "/Registries").await?.unwrap_or_default();
-        let file = file_of(name, decode::members(&files));
+        let files = self.linked_members(&root, "/Registries").await?;
+        let file = file_of(name, files);
         let file =
             file.ok_or_else(|| self.unsupported("it does not list the registry of its BIOS"))?;
         let path = location_of(&self.required(&file).await?);

@@ -58,10 +58,10 @@ fn state_of(overrides: &Overrides) -> BootState {
 /// that device.
 fn target_of<'a>(overrides: &Overrides, device: BootDevice, vendor: &'a Vendor) -> Option<&'a str> {
     let allowed = overrides.allowed();
-    let model = decode::text(&overrides.system, "Model").unwrap_or_default();
     // A vendor-specific value is used only if the BMC lists it as allowed.
     let own = vendor
-        .cd_target(&model)
+        .cd_target
+        .as_deref()
         .filter(|word| device == BootDevice::Cdrom && allowed.contains(word));
     let usual = TARGETS.iter().find(|(known, _)| *known == device);
     let usual = usual.map(|(_, word)| *word);
@@ -303,7 +303,7 @@ mod tests {
         );
         assert_eq!(
             target("Supermicro", "ARS-111GL-NHR", &both).as_deref(),
-            Some("Cd")
+            Some("UsbCd")
         );
         assert_eq!(
             target("Supermicro", "SYS-1029P", &["Cd"]).as_deref(),

@@ -65,8 +65,7 @@ fn candidate(path: &Uri, is_contained: bool) -> SensorSource {
 }
 
 /// Returns the members of the BMC's chassis collection.
-pub(super) fn listed(collection: &Value) -> Vec<SensorSource> {
-    let members = decode::members(collection);
+pub(super) fn listed(members: &[Uri]) -> Vec<SensorSource> {
     let members = members.iter().take(LISTED_MAX);
     members.map(|path| candidate(path, false)).collect()
 }

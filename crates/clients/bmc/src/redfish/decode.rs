@@ -223,7 +223,13 @@ pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-/// Returns the links in a collection's `Members`; malformed entries are skipped.
+/// Returns the link to the next page of the list `key`.
+#[must_use]
+pub(super) fn next_page(page: &Value, key: &str) -> Option<Uri> {
+    link(page[format!("{key}@odata.nextLink")].as_str()?)
+}
+
+/// Returns the links in `Members` of one page; malformed entries are skipped.
 #[must_use]
 pub(super) fn members(collection: &Value) -> Vec<Uri> {
     items(&collection["Members"])

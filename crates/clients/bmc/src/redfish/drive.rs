@@ -8,9 +8,9 @@ use serde_json::{Map, Value};
 /// Returns how well a drive suits media of the type `kind` (such as `CD`), where lower is better.
 /// Returns `None` if the drive does not accept that type.
 pub(super) fn fitness(drive: &Value, kind: &str) -> Option<u8> {
-    let types: Vec<&str> = decode::items(&drive["MediaTypes"])
-        .filter_map(Value::as_str)
-        .collect();
+    // Fujitsu's iRMC S5 writes `MediaType` (sushy, commit 3d92e8e).
+    let listed = drive.get("MediaTypes").unwrap_or(&drive["MediaType"]);
+    let types: Vec<&str> = decode::items(listed).filter_map(Value::as_str).collect();
     match kind {
         _ if types.contains(&kind) => Some(0),
         // Cisco's UCS has drives for DVDs only, and they take CDs (Ironic release note
@@ -89,6 +89,7 @@ mod tests {
         let cd = |drive: Value| fitness(&drive, "CD");
         assert_eq!(cd(json!({"MediaTypes": ["CD", "DVD"]})), Some(0));
         assert_eq!(cd(json!({"MediaTypes": ["DVD"]})), Some(1));
+        assert_eq!(cd(json!({"MediaType": ["CD"]})), Some(0));
         assert_eq!(cd(json!({"Id": "CD1"})), Some(2));
         assert_eq!(cd(json!({"Id": "HD1"})), None);
         assert_eq!(cd(json!({"Id": "CD1", "MediaTypes": ["Floppy"]})), None);

@@ -120,7 +120,7 @@ impl Conversation<'_> {
         let Some(found) = self.resource(&self.parse_path(&path)?).await? else {
             return Ok(None);
         };
-        let services = decode::members(&found);
+        let services = self.members(&found).await?;
         let ids = if path.contains("/Managers/") {
             Extensions::all(|oem| &oem.manager_logs)
         } else {

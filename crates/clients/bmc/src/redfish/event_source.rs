@@ -71,7 +71,7 @@ impl Conversation<'_> {
         // read at the events of all. Without `system_id`, the power read has found only one.
         let has_several_systems = self.target.system_id.is_some() && {
             let systems = self.linked_from_root("/Systems").await?;
-            super::system::hosts(&systems.unwrap_or_default()).len() > 1
+            super::system::hosts(self.members(&systems.unwrap_or_default()).await?).len() > 1
         };
         let stream = service["ServerSentEventUri"].as_str();
         let stream = stream.filter(|path| request.wants_stream && decode::link(path).is_some());
@@ -136,7 +136,8 @@ impl Conversation<'_> {
         collection: &Uri,
     ) -> Result<Vec<Uri>, BmcError> {
         let collection = self.resource(collection).await?.unwrap_or_default();
-        let (members, mut own) = (decode::members(&collection), Vec::new());
+        let members = self.members(&collection).await?;
+        let mut own = Vec::new();
         for path in members.into_iter().take(SUBSCRIPTIONS_MAX) {
             let found = self.resource(&path).await?.unwrap_or_default();
             if request.is_own(found["Destination"].as_str().unwrap_or_default()) {

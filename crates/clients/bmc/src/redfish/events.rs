@@ -40,7 +40,7 @@ impl Conversation<'_> {
     /// that API clients see. `by_id` maps the id of each subscription to its fields.
     pub(super) async fn read_subscriptions(&mut self) -> Result<Json, BmcError> {
         let (path, collection) = self.subscriptions().await?;
-        let members = decode::members(&collection);
+        let members = self.members(&collection).await?;
         let listed: Vec<Value> = members
             .iter()
             .map(|path| json!({"@odata.id": path.path()}))
@@ -76,7 +76,9 @@ impl Conversation<'_> {
         let (_, collection) = self.subscriptions().await?;
         // Only a path that the BMC lists is deleted, so a crafted id cannot address another
         // resource.
-        let path = decode::members(&collection)
+        let path = self
+            .members(&collection)
+            .await?
             .into_iter()
             .find(|path| path.path().trim_end_matches('/').rsplit('/').next() == Some(id))
             .ok_or_else(|| self.unsupported(&format!("it has no subscription {id}")))?;

@@ -104,8 +104,7 @@ impl Conversation<'_> {
     /// `memory_mb`, so an error of the BMC must not fail it.
     async fn read_modules_mb(&mut self, system: &Value) -> Result<Option<u64>, BmcError> {
         let sum = async {
-            let collection = self.linked(system, "/Memory").await?.unwrap_or_default();
-            let paths = decode::members(&collection);
+            let paths = self.linked_members(system, "/Memory").await?;
             let sizes = self.each(&paths, MODULES_MAX, module_mb).await?;
             let sum = sizes.iter().copied().map(u64::from).sum();
             Ok((sizes.len() == paths.len() && sum > 0).then_some(sum))

@@ -28,6 +28,7 @@ mod change;
 mod chassis;
 mod chassis_power;
 mod clock;
+mod collection;
 mod config;
 mod confirm_off;
 pub(crate) mod console;

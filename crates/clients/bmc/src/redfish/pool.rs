@@ -112,6 +112,10 @@ pub(super) struct Link {
     pub(super) settles_until: Option<Instant>,
     /// When the power button was pushed for a start that the BMC does not show yet.
     pub(super) pushed_at: Option<Instant>,
+    /// When the BMC has accepted a start that it does not show yet.
+    pub(super) started_at: Option<Instant>,
+    /// Whether its firmware shows each start late; `None` until a start has been late.
+    pub(super) starts_slowly: Option<bool>,
     pub(super) chassis: ChassisPower,
     /// The BMC refused `Accept-Encoding: identity`.
     pub(super) any_encoding: bool,
@@ -165,6 +169,8 @@ impl Link {
             vendor: Vendor::generic(),
             settles_until: None,
             pushed_at: None,
+            started_at: None,
+            starts_slowly: None,
             chassis: ChassisPower::default(),
             any_encoding: false,
             reuse: Reuse::default(),

@@ -10,6 +10,7 @@ use super::conversation::Conversation;
 use super::decode;
 use super::exchange::HttpResponse;
 use super::reset_type::ResetType;
+use crate::refusal::{has_target_state, reaches};
 use crate::vendor::Vendor;
 use baton_model::machine::{BmcError, PowerAction, PowerReading};
 use bytes::Bytes;
@@ -92,17 +93,15 @@ impl Conversation<'_> {
             self.link.pushed_at = ((action, choice)
                 == (PowerAction::On, ResetType::PushPowerButton))
                 .then(Instant::now);
+            self.link.started_at = (action == PowerAction::On).then(Instant::now);
             self.link.settles_until =
                 restarts(action).then(|| Instant::now() + self.link.vendor.settle);
             return Ok(ResetOutcome::Done);
         }
-        match response.status {
-            StatusCode::NOT_FOUND => Ok(ResetOutcome::Gone),
-            StatusCode::BAD_REQUEST | StatusCode::CONFLICT => {
-                self.interpret_refusal(action, &response).await
-            }
-            _ => self.check_change(&response).map(|()| ResetOutcome::Done),
+        if response.status == StatusCode::NOT_FOUND {
+            return Ok(ResetOutcome::Gone);
         }
+        self.interpret_refusal(action, &response).await
     }
 
     /// Reads whether the machine is already in the target state. This is checked before
@@ -132,18 +131,14 @@ impl Conversation<'_> {
         })
     }
 
-    /// Interprets a 400 or 409 response. It counts as success if the machine is already in the
-    /// target state.
+    /// Interprets a refusal. It counts as success if the machine is already in the target state.
     async fn interpret_refusal(
         &mut self,
         action: PowerAction,
         response: &HttpResponse,
     ) -> Result<ResetOutcome, BmcError> {
         let message = decode::error_message(&response.body);
-        if matches!(
-            action,
-            PowerAction::On | PowerAction::Off | PowerAction::SoftOff
-        ) {
+        if has_target_state(action) {
             let reading = self.read_power().await?.power;
             let says_so =
                 reading == PowerReading::Unknown && reports_target_state(action, &message);
@@ -151,7 +146,9 @@ impl Conversation<'_> {
                 return Ok(ResetOutcome::Done);
             }
         }
-        if Vendor::means_busy(&message) {
+        if ![StatusCode::BAD_REQUEST, StatusCode::CONFLICT].contains(&response.status) {
+            self.check_change(response).map(|()| ResetOutcome::Done)
+        } else if Vendor::means_busy(&message) {
             Err(self.busy(response))
         } else if rejects_value(&message) {
             Ok(ResetOutcome::UnsupportedType(self.declined(response)))
@@ -168,19 +165,6 @@ const fn restarts(action: PowerAction) -> bool {
         action,
         PowerAction::Reset | PowerAction::Cycle | PowerAction::SoftReset
     )
-}
-
-/// Whether `reading` is the target state of `action`, or the transition to it.
-const fn reaches(action: PowerAction, reading: PowerReading) -> bool {
-    match action {
-        PowerAction::On => matches!(reading, PowerReading::On | PowerReading::PoweringOn),
-        PowerAction::Off | PowerAction::SoftOff => {
-            matches!(reading, PowerReading::Off | PowerReading::PoweringOff)
-        }
-        PowerAction::Reset | PowerAction::Cycle | PowerAction::SoftReset | PowerAction::Nmi => {
-            false
-        }
-    }
 }
 
 /// Whether the error message reports that the machine is already in the target state. Ironic

@@ -113,10 +113,8 @@ impl Conversation<'_> {
         max: usize,
         wanted: impl Fn(&Value) -> Option<T>,
     ) -> Result<Vec<T>, BmcError> {
-        let Some(collection) = self.linked(resource, pointer).await? else {
-            return Ok(Vec::new());
-        };
-        self.each(&decode::members(&collection), max, wanted).await
+        let paths = self.linked_members(resource, pointer).await?;
+        self.each(&paths, max, wanted).await
     }
 
     /// Reads the first `max` of these paths, and maps and filters each resource with `wanted`.

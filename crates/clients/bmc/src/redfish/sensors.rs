@@ -53,7 +53,7 @@ impl Conversation<'_> {
         Ok(match source {
             SensorSource::AllChassis => SensorPart {
                 sensors: Vec::new(),
-                more: chassis::listed(&found),
+                more: chassis::listed(&self.members(&found).await?),
             },
             SensorSource::Meters(_) => {
                 let mut meters = decode::members(&found);
@@ -63,7 +63,11 @@ impl Conversation<'_> {
                         .next()
                         .is_some_and(may_be_meter)
                 });
-                part(Vec::new(), meters)
+                let mut part = part(Vec::new(), meters);
+                let next = decode::next_page(&found, "Members");
+                part.more
+                    .extend(next.map(|path| SensorSource::Meters(path.to_string().into())));
+                part
             }
             SensorSource::Chassis { is_contained, .. }
                 if !Owners::of(&found, system.path()).include_system(*is_contained) =>
@@ -246,6 +250,7 @@ fn towards_leak_detectors(resource: &Value, system: &str) -> SensorPart {
         ..health_sensor(resource, SensorKind::Leak)
     });
     let mut more = decode::members(resource);
+    more.extend(decode::next_page(resource, "Members"));
     more.extend(link_at(resource, "/LeakDetectors"));
     // DSP2046 prescribes this path. Reading `ThermalSubsystem` itself would list the fans of
     // `Thermal` again.

@@ -11,11 +11,11 @@ mod readiness;
 use super::conversation::Conversation;
 use super::decode;
 use super::job_request::JobRequest;
-use super::resource::links;
 use baton_model::machine::{BmcError, Controller, NewVolume, Volume};
 use hyper::{Method, Uri};
 use members::{drive, plain, volume, word};
 use serde_json::{Value, json};
+use std::collections::HashSet;
 
 /// Maximum number of members of one list, such as a controller's disks. Large controllers support
 /// 240 disks.
@@ -60,23 +60,17 @@ impl Conversation<'_> {
 
     /// Reads every resource in the list of links `key`, from all pages of the list.
     async fn every(&mut self, resource: &Value, key: &str) -> Result<Vec<Member>, BmcError> {
-        let (mut page, mut paths) = (resource.clone(), Vec::new());
-        loop {
-            let listed = links(&page, &format!("/{key}"));
-            let next = page[format!("{key}@odata.nextLink")].as_str();
-            // Each page has to add a member, so `MEMBERS_MAX` also limits the number of pages.
-            let is_usable = listed.len() == decode::items(&page[key]).count()
-                && paths.len() + listed.len() <= MEMBERS_MAX
-                && !listed.iter().any(|path| paths.contains(path))
-                && (next.is_none() || !listed.is_empty());
-            if !is_usable {
-                return Err(
-                    self.unsupported("a list of its disks or volumes cannot be read completely")
-                );
-            }
-            paths.extend(listed);
-            let Some(next) = next else { break };
-            page = self.required(&self.parse_path(next)?).await?;
+        let listing = self.read_pages(resource, key, MEMBERS_MAX).await?;
+        let paths = listing
+            .entries
+            .iter()
+            .filter_map(|entry| decode::link_at(entry, ""));
+        let paths = Vec::from_iter(paths);
+        // Each entry has to be a link, and no link may be there twice.
+        if !listing.is_whole || HashSet::<&Uri>::from_iter(&paths).len() != listing.entries.len() {
+            return Err(
+                self.unsupported("a list of its disks or volumes cannot be read completely")
+            );
         }
         let mut found = Vec::new();
         for path in paths {

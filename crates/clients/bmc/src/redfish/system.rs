@@ -22,12 +22,13 @@ const SHOWN_MAX: usize = 8;
 /// Maximum number of managers that are read to find the one of a system that names none. A blade of
 /// an HPE Cray EX has a few.
 const MANAGERS_MAX: usize = 8;
+/// Half of the shortest `power_state_change_timeout`.
+const START_IS_LATE_AFTER: std::time::Duration = std::time::Duration::from_secs(1);
 
 /// Returns the members of `Systems` that are machines. NVIDIA's GPU servers also list the board of
 /// their GPUs, as `HGX_Baseboard_0`. Only the id decides, because a blade that lacks properties for
 /// a while must not make its neighbour the only host.
-pub(super) fn hosts(systems: &Value) -> Vec<Uri> {
-    let mut members = decode::members(systems);
+pub(super) fn hosts(mut members: Vec<Uri>) -> Vec<Uri> {
     if members.len() > 1 {
         members.retain(|path| !last_segment(path.path()).starts_with("HGX_"));
     }
@@ -60,7 +61,32 @@ impl Conversation<'_> {
             .pushed_at
             .take_if(|_| read.power != PowerReading::Off);
         read.power = self.settled(read.power);
+        read.starts_slowly = self.starts_slowly(read.power).await;
         Ok(read)
+    }
+
+    /// Whether the firmware shows each start late. Its version is read only if a start is late.
+    async fn starts_slowly(&mut self, reading: PowerReading) -> bool {
+        self.link
+            .started_at
+            .take_if(|_| reading == PowerReading::On);
+        let is_late = self
+            .link
+            .started_at
+            .is_some_and(|at| at.elapsed() >= START_IS_LATE_AFTER);
+        let slow_firmware = &self.link.vendor.slow_start_firmware;
+        if is_late
+            && self.link.starts_slowly.is_none()
+            && !slow_firmware.is_empty()
+            && let Ok(model) = Box::pin(self.identify()).await
+        {
+            let firmware = model.firmware.unwrap_or_default();
+            let is_slow = slow_firmware
+                .iter()
+                .any(|prefix| firmware.starts_with(&**prefix));
+            self.link.starts_slowly = Some(is_slow);
+        }
+        self.link.starts_slowly == Some(true)
     }
 
     /// For a while after the BMC has accepted a restart of the machine, reports "on" as "powering
@@ -220,7 +246,11 @@ impl Conversation<'_> {
         let members = match response.status {
             StatusCode::NOT_FOUND => Vec::new(),
             status if !status.is_success() => return Err(self.unexpected(&response)),
-            _ => hosts(&decode::resource(&response.body).map_err(|reason| self.garbled(&reason))?),
+            _ => {
+                let page =
+                    decode::resource(&response.body).map_err(|reason| self.garbled(&reason))?;
+                hosts(self.members(&page).await?)
+            }
         };
         if members.is_empty() {
             return Err(
@@ -285,7 +315,7 @@ impl Conversation<'_> {
             }
         }
         let managers = self.linked_from_root("/Managers").await?;
-        let members = managers.as_ref().map(decode::members).unwrap_or_default();
+        let members = self.members(&managers.unwrap_or_default()).await?;
         if members.len() == 1 {
             return Ok(members);
         }

@@ -8,6 +8,7 @@
 //! BMC that cannot expand its lists also gets one request for each task. For a long list,
 //! `task_cache` saves most of these, and `read_ahead` sends the rest in parallel.
 
+use super::collection::PAGES_MAX;
 use super::conversation::Conversation;
 use super::decode;
 use super::read_ahead::ReadAhead;
@@ -25,8 +26,6 @@ use tokio::time::Instant;
 /// Maximum number of entries that are read of one list: twice the 256 jobs that an iDRAC
 /// keeps. OpenBMC keeps 100 tasks, and a Supermicro with GPUs has 106 parts with firmware.
 const ENTRIES_MAX: usize = 512;
-/// Maximum number of pages of one list. An iDRAC has 50 entries on a page.
-const PAGES_MAX: usize = 32;
 /// Maximum size of a page: 4 KiB for each entry.
 const PAGE_BYTES_MAX: usize = ENTRIES_MAX * 4096;
 /// Older entries are read only for this long if a running task is found. The whole call could
@@ -401,31 +400,13 @@ impl Conversation<'_> {
             Err(_) | Ok(None) if can_expand => self.resource(list).await?,
             read => read?.map(|(page, _)| page),
         };
-        let Some(mut page) = page else {
+        let Some(page) = page else {
             return Ok(None);
         };
-        let (mut last, mut pages, mut is_whole) = (VecDeque::new(), 1, true);
-        loop {
-            for member in decode::items(&page["Members"]) {
-                last.extend(decode::link_at(member, "").map(|path| (path, member.clone())));
-                if last.len() > ENTRIES_MAX {
-                    last.pop_front();
-                    is_whole = false;
-                }
-            }
-            let Some(next) = page["Members@odata.nextLink"]
-                .as_str()
-                .and_then(decode::link)
-            else {
-                break;
-            };
-            if pages == PAGES_MAX {
-                is_whole = false;
-                break;
-            }
-            (page, pages) = (self.required(&next).await?, pages + 1);
-        }
-        let gap = (!is_whole).then(|| self.unsupported(&format!(
+        let listing = self.read_pages(&page, "Members", ENTRIES_MAX).await?;
+        let with_path = |entry: Value| Some((decode::link_at(&entry, "")?, entry));
+        let last = listing.entries.into_iter().filter_map(with_path).collect();
+        let gap = (!listing.is_whole).then(|| self.unsupported(&format!(
             "{} has more than {ENTRIES_MAX} entries or {PAGES_MAX} pages; delete its old entries, or restart the BMC",
             list.path()
         )));

@@ -247,7 +247,7 @@ impl TlsConfigs {
 }
 
 fn client_config(trust: Trust, minimum: TlsMinimum) -> Result<TlsConfig, String> {
-    let algorithms = crypto::ring::default_provider().signature_verification_algorithms;
+    let algorithms = baton_config::tls::provider().signature_verification_algorithms;
     let verifier: Arc<dyn ServerCertVerifier> = match &trust {
         Trust::Any => Arc::new(AnyCertificate),
         Trust::OwnKey => Arc::new(Verifier {
@@ -257,7 +257,11 @@ fn client_config(trust: Trust, minimum: TlsMinimum) -> Result<TlsConfig, String>
         Trust::Cas(certificates) => {
             let mut roots = RootCertStore::empty();
             roots.add_parsable_certificates(certificates.iter().cloned());
-            let chain = WebPkiServerVerifier::builder(Arc::new(roots)).build();
+            let chain = WebPkiServerVerifier::builder_with_provider(
+                Arc::new(roots),
+                baton_config::tls::provider(),
+            )
+            .build();
             let chain = chain.map_err(|error| {
                 format!("redfish_verify_ca holds no usable CA certificate: {error}")
             })?;
@@ -270,7 +274,7 @@ fn client_config(trust: Trust, minimum: TlsMinimum) -> Result<TlsConfig, String>
         TlsMinimum::V1_2 => &[&version::TLS13, &version::TLS12],
         TlsMinimum::V1_3 => &[&version::TLS13],
     };
-    let config = ClientConfig::builder_with_protocol_versions(versions)
+    let config = baton_config::tls::client_builder(versions)
         .dangerous()
         .with_custom_certificate_verifier(Arc::clone(&verifier))
         .with_no_client_auth();

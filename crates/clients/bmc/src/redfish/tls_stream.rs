@@ -232,7 +232,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for TlsStream<S> {
 mod tests {
     use super::*;
     use rustls::version::{TLS12, TLS13};
-    use rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
+    use rustls::{RootCertStore, SupportedProtocolVersion};
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
     use tokio_rustls::{TlsAcceptor, server};
 
@@ -248,14 +248,15 @@ mod tests {
     ) {
         let made = rcgen::generate_simple_self_signed(["bmc".to_owned()]).unwrap();
         let key = made.signing_key.serialize_der().try_into().unwrap();
-        let mut server = ServerConfig::builder_with_protocol_versions(&[version])
+        let mut server = baton_config::tls::server_builder(&[version])
             .with_no_client_auth()
             .with_single_cert(vec![made.cert.der().clone()], key)
             .unwrap();
         (server.max_fragment_size, server.send_tls13_tickets) = (Some(100), 0);
         let mut roots = RootCertStore::empty();
         roots.add(made.cert.der().clone()).unwrap();
-        let client = ClientConfig::builder().with_root_certificates(roots);
+        let client = baton_config::tls::client_builder(rustls::DEFAULT_VERSIONS)
+            .with_root_certificates(roots);
         let client = Arc::new(client.with_no_client_auth());
         let (near, far) = tokio::io::duplex(piece);
         tokio::join!(

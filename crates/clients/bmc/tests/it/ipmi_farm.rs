@@ -3,6 +3,8 @@
 
 use crate::ipmi_sim::{client, send};
 use baton_bmc::ipmi::IpmiClient;
+use baton_bmc_sim::bmc::BootSource;
+use baton_bmc_sim::redfish::personality;
 use baton_bmc_sim::{Farm, FarmConfig, Fault, Initial, Layout};
 use baton_model::driver::ipmi::{CipherSuite, IpmiProtocol, IpmiTarget, Privilege};
 use baton_model::machine::{
@@ -91,6 +93,32 @@ async fn both_suites_read_and_act() {
         client.power_state(&target_of(&farm, 0, None), BUDGET).await,
         Err(BmcError::Unreachable { .. })
     ));
+}
+
+#[tokio::test]
+async fn each_vendor_takes_a_second_power_off_and_boots_from_the_network() {
+    let machines = u32::try_from(personality::ALL.len()).unwrap();
+    let farm = Farm::start(FarmConfig {
+        ipmi: machines,
+        personalities: personality::ALL.to_vec(),
+        ..FarmConfig::default()
+    });
+    let (farm, client) = (farm.await.unwrap(), client());
+    let network = BmcCommand::SetBootDevice(BootOrder {
+        device: BootDevice::Pxe,
+        persistent: false,
+        mode: BootMode::Uefi,
+    });
+    let off = BmcCommand::Power(PowerAction::Off);
+    for (machine, vendor) in (0..).zip(personality::ALL) {
+        let target = target_of(&farm, machine, None);
+        for command in [&off, &off, &network] {
+            let result = send(&client, &target, command.clone()).await;
+            assert_eq!(result, Ok(()), "{}: {command:?}", vendor.name);
+        }
+        let source = farm.with(machine, |bmc, now| bmc.boots_from(now)).unwrap();
+        assert_eq!(source, Some(BootSource::Network), "{}", vendor.name);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -577,6 +577,7 @@ impl World {
                     CallResponse::Power(PowerRead {
                         health,
                         uuid: self.hardware.uuid,
+                        starts_slowly: self.hardware.starts_slowly,
                         uuid_error: self.hardware.uuid_error.clone(),
                         ..PowerRead::new(power, session)
                     })

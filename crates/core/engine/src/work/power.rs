@@ -330,6 +330,10 @@ impl WorkKind for Power {
         self.timeout.unwrap_or(view.context.settings.change_timeout)
     }
 
+    fn allows_slow_start(&self) -> bool {
+        self.timeout.is_none() && self.caller != Some(Caller::Fence)
+    }
+
     fn retry_limit(&self) -> Option<Duration> {
         (self.caller == Some(Caller::Fence)).then_some(FENCE_LIMIT)
     }

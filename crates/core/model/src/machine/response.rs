@@ -182,6 +182,9 @@ pub struct PowerRead {
     /// Whether the conductor has found that another node with this UUID is another machine.
     #[serde(skip)]
     pub differs_from_twin: bool,
+    /// Whether the BMC is known to show a start only after minutes.
+    #[serde(skip)]
+    pub starts_slowly: bool,
 }
 
 impl PowerRead {
@@ -196,6 +199,7 @@ impl PowerRead {
             uuid: None,
             uuid_error: None,
             differs_from_twin: false,
+            starts_slowly: false,
         }
     }
 }

@@ -35,13 +35,11 @@ pub(super) async fn serve(
     machine: u32,
     stream: TcpStream,
 ) -> Result<(), Error> {
-    let config = Config {
-        keys: vec![Ed25519Keypair::from_seed(&[1; 32]).into()],
-        methods: [MethodKind::Password].as_slice().into(),
-        auth_rejection_time: std::time::Duration::ZERO,
-        inactivity_timeout: None,
-        ..Config::default()
-    };
+    let mut config = Config::default();
+    config.keys = vec![Ed25519Keypair::from_seed(&[1; 32]).into()];
+    config.methods = [MethodKind::Password].as_slice().into();
+    config.auth_rejection_time = std::time::Duration::ZERO;
+    config.inactivity_timeout = None;
     let shell = Shell::of(
         shared
             .bmc(machine)

@@ -148,7 +148,7 @@ impl Authority {
             .map_err(certificate)?;
         let chain: Vec<CertificateDer<'static>> = vec![leaf.der().clone()];
         let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(self.server_key.serialize_der()));
-        let mut config = ServerConfig::builder()
+        let mut config = baton_config::tls::server_builder(rustls::DEFAULT_VERSIONS)
             .with_no_client_auth()
             .with_single_cert(chain, key)
             .map_err(certificate)?;

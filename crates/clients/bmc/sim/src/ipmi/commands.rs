@@ -25,12 +25,22 @@ const SET_BOOT_OPTIONS: u8 = 0x08;
 const GET_BOOT_OPTIONS: u8 = 0x09;
 /// The number of the boot option parameter "boot flags" (table 28-14).
 const BOOT_FLAGS: u8 = 5;
+/// That of "boot info acknowledge".
+const BOOT_INFO_ACKNOWLEDGE: u8 = 4;
 /// Size of the longest response, which consists of a whole sensor data record and the id of the
 /// next record.
 const DATA_MAX: usize = 66;
 
 /// The command numbers of Cold Reset and Warm Reset, which restart the BMC (IPMI 2.0 §20.2, §20.3).
 const RESETS: [u8; 2] = [0x02, 0x03];
+
+/// The boot options that have an effect.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct BootOptions {
+    pub(super) flags: [u8; 5],
+    /// Whether the BIOS has yet to handle the flags.
+    pub(super) is_unhandled: bool,
+}
 
 /// A response in a fixed-size buffer, so that no command allocates.
 #[derive(Clone, Copy)]
@@ -142,7 +152,7 @@ pub(super) fn inside(
     request: &Request<'_>,
     active: &mut Active,
     client: &SessionClient,
-    boot_flags: &mut [u8; 5],
+    boot: &mut BootOptions,
 ) -> CommandResponse {
     if !is_read(request, client.session) {
         *core.writes.entry(Arc::clone(&active.user)).or_default() += 1;
@@ -155,9 +165,9 @@ pub(super) fn inside(
             (SET_BOOT_OPTIONS, _) if core.faults.has(FaultKind::IgnoresBootDevice) => {
                 return CommandResponse::code(CompletionCode::OK);
             }
-            (SET_BOOT_OPTIONS, _) => return set_boot_options(active, request.data, boot_flags),
+            (SET_BOOT_OPTIONS, _) => return set_boot_options(active, request.data, boot),
             (GET_BOOT_OPTIONS, [BOOT_FLAGS, ..]) => {
-                let [a, b, c, d, e] = *boot_flags;
+                let [a, b, c, d, e] = boot.flags;
                 return CommandResponse::data_of(&[0x01, BOOT_FLAGS, a, b, c, d, e]);
             }
             (GET_BOOT_OPTIONS, _) => return CommandResponse::code(CompletionCode(0x80)), // no such parameter
@@ -203,6 +213,12 @@ pub(super) fn inside(
                 remote: Some(client.remote),
             };
             match core.command(now, power_action(action), origin) {
+                Outcome::AlreadyThere
+                    if action == ControlAction::PowerDown
+                        && core.personality.refuses_second_power_off() =>
+                {
+                    CommandResponse::code(CompletionCode::WRONG_STATE)
+                }
                 Outcome::Started | Outcome::AlreadyThere | Outcome::Ignored => {
                     CommandResponse::code(CompletionCode::OK)
                 }
@@ -275,13 +291,18 @@ fn chassis_status(core: &mut Core, now: Mono) -> CommandResponse {
     CommandResponse::data_of(&status.encode())
 }
 
-fn set_boot_options(active: &Active, data: &[u8], boot_flags: &mut [u8; 5]) -> CommandResponse {
+fn set_boot_options(active: &Active, data: &[u8], boot: &mut BootOptions) -> CommandResponse {
     if !allowed(active, Privilege::Operator) {
         return CommandResponse::code(CompletionCode::INSUFFICIENT_PRIVILEGE);
     }
     match *data {
         [parameter, a, b, c, d, e] if parameter & 0x7F == BOOT_FLAGS => {
-            *boot_flags = [a, b, c, d, e];
+            boot.flags = [a, b, c, d, e];
+            CommandResponse::code(CompletionCode::OK)
+        }
+        // Bit 0 of the mask and of the data is for the BIOS.
+        [BOOT_INFO_ACKNOWLEDGE, mask, data] if mask & 1 == 1 => {
+            boot.is_unhandled = data & 1 == 1;
             CommandResponse::code(CompletionCode::OK)
         }
         [] => CommandResponse::code(CompletionCode::LENGTH_INVALID),

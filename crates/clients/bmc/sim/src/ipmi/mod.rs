@@ -38,7 +38,7 @@ const SUITES: [CipherSuite; 2] = [CipherSuite::Seventeen, CipherSuite::Three];
 pub struct IpmiService {
     sessions: Sessions,
     serial: console::Serial,
-    boot_flags: [u8; 5],
+    boot: commands::BootOptions,
 }
 
 /// The context of one datagram: its time and sender, and buffers that many BMCs share.
@@ -97,22 +97,23 @@ impl IpmiService {
 
     /// Whether the boot flags select PXE (IPMI 2.0 table 28-14, parameter 5). Clears the flags
     /// unless they are persistent, or a fault `keeps` them.
-    pub(crate) fn boots_over_network(&mut self, keeps: bool) -> bool {
+    pub(crate) fn boots_over_network(&mut self, core: &Core, keeps: bool) -> bool {
         const VALID: u8 = 0x80;
         const PERSISTENT: u8 = 0x40;
         const DEVICE: u8 = 0x3c;
         const PXE: u8 = 0x04;
-        let [flags, device, ..] = self.boot_flags;
+        let [flags, device, ..] = self.boot.flags;
+        let obeys = self.boot.is_unhandled || !core.personality.needs_unhandled_boot_info();
         if flags & PERSISTENT == 0 && !keeps {
-            self.boot_flags = [0; 5];
+            self.boot = commands::BootOptions::default();
         }
-        flags & VALID != 0 && device & DEVICE == PXE
+        obeys && flags & VALID != 0 && device & DEVICE == PXE
     }
 
     /// The boot flags, as the data of boot option parameter 5 (table 28-14).
     #[must_use]
     pub const fn boot_flags(&self) -> [u8; 5] {
-        self.boot_flags
+        self.boot.flags
     }
 
     /// The number of IPMI sessions, including those whose handshake is not complete.
@@ -247,7 +248,7 @@ impl IpmiService {
                 commands::CommandResponse::code,
                 commands::CommandResponse::data_of,
             ),
-            None => commands::inside(core, now, &request, active, &client, &mut self.boot_flags),
+            None => commands::inside(core, now, &request, active, &client, &mut self.boot),
         };
         let mut reply = match replayed {
             None => simulate(),

@@ -55,6 +55,9 @@ impl IpmiService {
         let suite = CipherSuite::from_algorithms(request.algorithms)
             .filter(|suite| *suite == CipherSuite::Seventeen || !core.personality.is_openbmc())
             .ok_or(RmcpStatus::NO_CIPHER_SUITE)?;
+        if suite == CipherSuite::Three && core.personality.refuses_suite_3_as_busy() {
+            return Err(RmcpStatus::NO_RESOURCES);
+        }
         let privilege = match request.privilege {
             0 => Privilege::Administrator.number(),
             asked => Privilege::from_number(asked)

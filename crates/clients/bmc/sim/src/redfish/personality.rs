@@ -10,7 +10,7 @@ mod raid;
 
 pub(super) use raid::RaidModel;
 
-pub use models::{AMI, CISCO, HUAWEI, IDRAC9_5, IDRAC10, ILO6, SUPERMICRO_UNLICENSED};
+pub use models::{AMI, CISCO, HUAWEI, IDRAC9_5, IDRAC10, ILO6, ILO7, INTEL, SUPERMICRO_UNLICENSED};
 
 use super::quirks::{AccountIds, Accounts, EVENTS, EndedSessions, EventService, password_length};
 use super::quirks::{MediaBoot, RedfishQuirks, STANDARD, UpdateStyle, VendorErrorResponse};
@@ -61,6 +61,28 @@ impl Personality {
     /// Whether it imitates bmcweb, x86-power-control and phosphor-net-ipmid.
     pub(crate) fn is_openbmc(&self) -> bool {
         self.file == OPENBMC.file
+    }
+
+    /// Whether it responds with D5h to the IPMI power-off of a machine that is off (bmclib issue
+    /// 382).
+    pub(crate) fn refuses_second_power_off(&self) -> bool {
+        self.file == IDRAC.file
+    }
+
+    /// Whether its BIOS obeys IPMI's boot flags only while boot option 4 says that it has not
+    /// handled them (Ironic bug 2175821).
+    pub(crate) fn needs_unhandled_boot_info(&self) -> bool {
+        self.file == SUPERMICRO.file
+    }
+
+    /// Whether it reports `Off` until a start is complete.
+    pub(crate) fn hides_start(&self) -> bool {
+        self.name == ILO7.name
+    }
+
+    /// Whether it refuses cipher suite 3 as if it had no free session.
+    pub(crate) fn refuses_suite_3_as_busy(&self) -> bool {
+        self.name == INTEL.name
     }
 }
 
@@ -347,6 +369,8 @@ pub const ALL: &[&Personality] = &[
     &AMI,
     &CISCO,
     &HUAWEI,
+    &ILO7,
+    &INTEL,
 ];
 
 /// The personality of this name.

@@ -36,7 +36,7 @@ fn trust(farm: &Farm) -> Arc<ClientConfig> {
     let mut roots = RootCertStore::empty();
     let ca = CertificateDer::from_pem_slice(farm.ca_pem().unwrap().as_bytes()).unwrap();
     roots.add(ca).unwrap();
-    let config = ClientConfig::builder()
+    let config = baton_config::tls::client_builder(rustls::DEFAULT_VERSIONS)
         .with_root_certificates(roots)
         .with_no_client_auth();
     Arc::new(config)

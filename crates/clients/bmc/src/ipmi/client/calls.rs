@@ -2,13 +2,15 @@
 
 use super::IpmiClient;
 use super::sensors::SensorCall;
-use crate::hazards;
 use crate::ipmi::session::{Job, errors::ErrorBuilder};
 use crate::ipmi::wire::boot::BootOption;
 use crate::ipmi::wire::command::ChassisStatus;
 use crate::ipmi::wire::raw::RawCommand;
+use crate::{hazards, refusal};
 use baton_model::driver::ipmi::IpmiTarget;
-use baton_model::machine::{BmcCommand, BmcError, BmcSession, Call, CallResponse, PowerRead};
+use baton_model::machine::{
+    BmcCommand, BmcError, BmcSession, Call, CallResponse, PowerAction, PowerRead,
+};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -124,6 +126,33 @@ impl IpmiClient {
         Ok(CallResponse::Faults(faults))
     }
 
+    /// Sends a power command. A refusal counts as success if the machine has the target state.
+    async fn switch(
+        &self,
+        target: &Arc<IpmiTarget>,
+        action: PowerAction,
+        session: u32,
+        budget: Duration,
+    ) -> Result<(), BmcError> {
+        let began = tokio::time::Instant::now();
+        let result = self
+            .power_action_in_session(target, action, session, budget)
+            .await;
+        let is_refused = matches!(
+            result,
+            Err(BmcError::Declined { .. } | BmcError::Unsupported { .. })
+        );
+        if !is_refused || !refusal::has_target_state(action) {
+            return result;
+        }
+        let remaining = budget.saturating_sub(began.elapsed());
+        let status = self.query(target, Job::PowerState, ChassisStatus::decode, remaining);
+        if refusal::reaches(action, status.await?.power()) {
+            return Ok(());
+        }
+        result
+    }
+
     /// Sends one command, but only in the IPMI session to which the BMC has assigned the id
     /// `session`. Commands that are unsafe to repeat are sent only once.
     async fn send(
@@ -139,9 +168,7 @@ impl IpmiClient {
         };
         let raw = match command {
             BmcCommand::Power(action) => {
-                return self
-                    .power_action_in_session(target, *action, session, budget)
-                    .await;
+                return self.switch(target, *action, session, budget).await;
             }
             BmcCommand::SetBootDevice(order) => {
                 return self.boot_from(target, *order, session, budget).await;

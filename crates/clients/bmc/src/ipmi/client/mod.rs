@@ -269,9 +269,13 @@ impl IpmiClient {
             let errors = ErrorBuilder::new(target, Job::SetBoot(BootOption::Keep, session));
             errors.unsupported(format!("IPMI knows no boot device {}", order.device))
         })?;
-        if target.keep_boot.unwrap_or(self.keep_boot) {
-            let keep = Job::SetBoot(BootOption::Keep, session);
-            match self.run(target, keep, remaining()).await {
+        let keeps = target.keep_boot.unwrap_or(self.keep_boot);
+        let optional = keeps.then_some(BootOption::Keep).into_iter();
+        for option in optional.chain([BootOption::Unhandled]) {
+            match self
+                .run(target, Job::SetBoot(option, session), remaining())
+                .await
+            {
                 Ok(_) | Err(BmcError::Unsupported { .. } | BmcError::Declined { .. }) => {}
                 Err(error) => return Err(error),
             }

@@ -133,6 +133,9 @@ impl<'a> ErrorBuilder<'a> {
     pub(super) fn status(&self, message: &'static str, status: RmcpStatus) -> BmcError {
         let reason = format!("Error in {message} message : {status}");
         match status {
+            RmcpStatus::NO_RESOURCES if self.target.cipher_suite.is_some() => self.busy(format!(
+                "{reason}; if that lasts, remove ipmi_cipher_suite, because some BMCs refuse a suite so"
+            )),
             RmcpStatus::NO_RESOURCES
             | RmcpStatus::NO_RESOURCES_FOR_ROLE
             // The BMC has dropped the half-open session, because it is restarting or has too many

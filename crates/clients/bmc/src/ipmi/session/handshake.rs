@@ -53,6 +53,9 @@ pub(super) struct Handshake {
     is_known: bool,
     /// Whether `suite` is configured, or the BMC has refused the other one.
     is_last: bool,
+    /// The status with which the BMC has refused the first suite for lack of resources. It is then
+    /// either full, or means that suite, as an Intel S2600WF does (siderolabs/sidero issue 926).
+    busy_refusal: Option<RmcpStatus>,
     /// A refusal without our ids, as OpenBMC sends it for an unknown or locked user. It could also
     /// be late or forged, so it counts only if no valid response follows.
     unmatched_refusal: Option<RmcpStatus>,
@@ -114,6 +117,7 @@ impl Handshake {
             suite: suite.unwrap_or(CipherSuite::Seventeen),
             is_known: suite.is_some(),
             is_last: target.cipher_suite.is_some(),
+            busy_refusal: None,
             unmatched_refusal: None,
             expects_duplicates,
             has_duplicates: false,
@@ -135,6 +139,11 @@ impl Handshake {
     /// The suite in use.
     pub(super) const fn suite(&self) -> CipherSuite {
         self.suite
+    }
+
+    /// Whether the suite in use may only be the result of a BMC that was full for a moment.
+    pub(super) const fn was_busy(&self) -> bool {
+        self.busy_refusal.is_some()
     }
 
     /// Whether the BMC has responded, but not to the offer of a cipher suite.
@@ -300,7 +309,9 @@ impl Handshake {
         errors: ErrorBuilder<'_>,
         io: &mut Io<'_>,
     ) -> Option<Advance> {
-        let status = self.unmatched_refusal.take()?;
+        // Some BMCs ignore the offer of a suite that they lack.
+        let busy = self.busy_refusal.filter(|_| self.is_negotiating());
+        let status = self.unmatched_refusal.take().or(busy)?;
         Some(match self.stage {
             Stage::Capabilities | Stage::Open => {
                 self.on_suite_refused(self.suite, status, errors, io)
@@ -318,10 +329,17 @@ impl Handshake {
         errors: ErrorBuilder<'_>,
         io: &mut Io<'_>,
     ) -> Advance {
-        if status.is_busy() || self.is_last {
-            return Advance::Failed(errors.status("open session response", status));
+        if self.is_last {
+            return self.fail_negotiation(status, errors);
         }
+        self.busy_refusal = status.is_busy().then_some(status);
         self.offer_other(suite, errors.target, io)
+    }
+
+    /// Ends a handshake in which no suite works. A BMC that was busy for one suite stays busy.
+    fn fail_negotiation(&self, status: RmcpStatus, errors: ErrorBuilder<'_>) -> Advance {
+        let status = self.busy_refusal.unwrap_or(status);
+        Advance::Failed(errors.status("open session response", status))
     }
 
     fn opened(
@@ -387,7 +405,11 @@ impl Handshake {
             Err(status) => return Ok(rejected("RAKP 2", status, errors)),
         };
         // Some firmware grants suite 17, and cannot compute its codes (xcat-core issue 7512).
-        if !self.is_last && granted.code.iter().all(|byte| *byte == 0) {
+        let has_no_code = granted.code.iter().all(|byte| *byte == 0);
+        if let Some(busy) = self.busy_refusal.filter(|_| has_no_code) {
+            return Ok(self.fail_negotiation(busy, errors));
+        }
+        if !self.is_last && has_no_code {
             self.console_id = io.rng.next_u32().max(1);
             return Ok(self.offer_other(self.suite, target, io));
         }

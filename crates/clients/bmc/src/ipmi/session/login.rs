@@ -55,7 +55,9 @@ impl Conversation {
                 self.waiting()
             }
             Advance::Open(opened) => {
-                if let Phase::Opening(handshake) = &self.phase {
+                if let Phase::Opening(handshake) = &self.phase
+                    && !handshake.was_busy()
+                {
                     self.learned = Some(handshake.suite());
                 }
                 self.phase = Phase::Open(Box::new(Link::new(*opened, self.target.privilege, now)));

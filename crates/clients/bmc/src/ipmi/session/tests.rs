@@ -64,6 +64,7 @@ struct FakeBmc {
     /// Silently ignores an Open Session Request for an unknown cipher suite, instead of refusing
     /// it.
     mute_about_suites: bool,
+    suite_refusal: RmcpStatus,
     power_on: bool,
     sessions: Vec<(u32, FakeSession)>,
     next_id: u32,
@@ -93,6 +94,7 @@ impl FakeBmc {
             password: "secret",
             kg: None,
             mute_about_suites: false,
+            suite_refusal: RmcpStatus::NO_CIPHER_SUITE,
             power_on: true,
             sessions: Vec::new(),
             next_id: 100,
@@ -136,7 +138,7 @@ impl FakeBmc {
                 }
                 let result = match self.refuse_open {
                     Some(status) => Err(status),
-                    None if !known => Err(RmcpStatus::NO_CIPHER_SUITE),
+                    None if !known => Err(self.suite_refusal),
                     None => {
                         self.next_id += 1;
                         self.sessions.push((
@@ -575,6 +577,27 @@ fn a_full_bmc_is_busy() {
     assert!(matches!(world.read(), Err(BmcError::Busy { .. })));
     world.bmc.refuse_command = Some(CompletionCode::INVALID_COMMAND);
     assert!(matches!(world.read(), Err(BmcError::Unsupported { .. })));
+}
+
+#[test]
+fn a_bmc_that_was_only_full_keeps_its_suite() {
+    for suite in [CipherSuite::Three, CipherSuite::Seventeen] {
+        let mut world = World::new(target());
+        world.bmc.suites = vec![suite];
+        assert_eq!(world.read(), ON);
+        assert_eq!(world.run(Job::Close).map(drop), Ok(()));
+        world.bmc.refuse_open = Some(RmcpStatus::NO_RESOURCES);
+        assert!(matches!(world.read(), Err(BmcError::Busy { .. })));
+        assert_eq!(world.conversation.cipher_suite(), Some(suite));
+    }
+}
+
+#[test]
+fn a_suite_that_is_refused_as_busy_makes_way_for_the_other() {
+    let mut world = World::new(target());
+    world.bmc.suites = vec![CipherSuite::Three];
+    world.bmc.suite_refusal = RmcpStatus::NO_RESOURCES;
+    assert_eq!(world.read(), ON);
 }
 
 #[test]

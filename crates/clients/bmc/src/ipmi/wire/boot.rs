@@ -8,6 +8,10 @@ use baton_model::machine::{BootDevice, BootMode, BootOrder, BootState};
 
 /// Parameter 3: which events make the BMC clear the boot flags.
 const VALID_BIT_CLEARING: u8 = 3;
+/// Parameter 4: which programs have yet to handle the boot flags.
+const BOOT_INFO_ACKNOWLEDGE: u8 = 4;
+/// Parameter 4, bit 0 of both the mask and the data: the BIOS.
+const BIOS: u8 = 0x01;
 /// Parameter 5: the boot flags.
 pub const BOOT_FLAGS: u8 = 5;
 /// Parameter 3, bit 3: the BMC keeps the boot flags even if no power command arrives within 60 s.
@@ -34,6 +38,9 @@ const SELECTORS: [(BootDevice, u8); 5] = [
 pub enum BootOption {
     /// Disables the timeout that clears the boot flags after a minute.
     Keep,
+    /// Marks the boot flags as not yet handled by the BIOS, as ipmitool does. Some of Supermicro's
+    /// ignore the flags otherwise (Ironic's bug 2175821).
+    Unhandled,
     /// The boot flags: data bytes 1 and 2 of parameter 5. The parameter's other three data bytes
     /// are sent as zero, which leaves the firmware's settings as they are.
     Flags([u8; 2]),
@@ -69,6 +76,7 @@ impl BootOption {
     pub const fn data(self) -> ([u8; 6], usize) {
         match self {
             Self::Keep => ([VALID_BIT_CLEARING, KEEP_WITHOUT_COMMAND, 0, 0, 0, 0], 2),
+            Self::Unhandled => ([BOOT_INFO_ACKNOWLEDGE, BIOS, BIOS, 0, 0, 0], 3),
             Self::Flags([first, second]) => ([BOOT_FLAGS, first, second, 0, 0, 0], 6),
         }
     }
@@ -78,6 +86,7 @@ impl BootOption {
     pub fn decode(data: &[u8]) -> Option<Self> {
         match data {
             [VALID_BIT_CLEARING, KEEP_WITHOUT_COMMAND] => Some(Self::Keep),
+            [BOOT_INFO_ACKNOWLEDGE, BIOS, BIOS] => Some(Self::Unhandled),
             [parameter, first, second, ..] if parameter & 0x7F == BOOT_FLAGS => {
                 Some(Self::Flags([*first, *second]))
             }

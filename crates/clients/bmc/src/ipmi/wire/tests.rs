@@ -248,6 +248,7 @@ fn commands_survive_the_wire() {
         Command::GetChassisStatus,
         Command::ChassisControl(ControlAction::HardReset),
         Command::SetBootOption(super::boot::BootOption::Keep),
+        Command::SetBootOption(super::boot::BootOption::Unhandled),
         Command::SetBootOption(super::boot::BootOption::Flags([0xE0, 0x04])),
         Command::GetBootFlags,
     ];

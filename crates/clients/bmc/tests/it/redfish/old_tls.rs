@@ -186,7 +186,7 @@ async fn a_copy_of_an_old_certificate_is_refused_without_its_key() {
     for identity in [Identity::version_1(), Identity::issued("rsa:1024")] {
         for version in rustls::ALL_VERSIONS {
             let copy = CertifiedKey::new(vec![identity.certificate()], Arc::clone(&key));
-            let config = rustls::ServerConfig::builder_with_protocol_versions(&[version])
+            let config = baton_config::tls::server_builder(&[version])
                 .with_no_client_auth()
                 .with_cert_resolver(Arc::new(SingleCertAndKey::from(copy)));
             let server = Server::tls(Arc::new(config).into(), FakeBmc::new().handler()).await;

@@ -86,6 +86,21 @@ async fn thermal_and_power_are_preferred_and_empty_slots_are_left_out() {
 }
 
 #[tokio::test]
+async fn sensors_on_later_pages_are_read() {
+    let system = json!({"Links": {"Chassis": [link("1/Chassis")]}});
+    let resources = json!({
+        "1/Chassis": {"Sensors": link("Sensors")},
+        "Sensors": {"Members": [link("1/Sensor")], "Members@odata.nextLink": "/redfish/v1/Rest"},
+        "Rest": {"Members": [link("2/Sensor")], "Members@odata.nextLink": "/redfish/v1/Rest"},
+        "1/Sensor": {"Name": "Inlet", "Reading": 20, "ReadingUnits": "Cel", "Status": {"Health": "OK"}},
+        "2/Sensor": {"Name": "GPU", "Reading": 99, "ReadingUnits": "Cel", "Status": {"Health": "Critical"}},
+    });
+    let mut lines = read(&serve(system, resources).await).await;
+    lines.sort();
+    assert_eq!(lines, ["GPU: 99 °C Critical", "Inlet: 20 °C OK"]);
+}
+
+#[tokio::test]
 async fn the_newer_model_disks_and_memory_modules_are_read() {
     let system = json!({"Links": {"Chassis": [link("1/Chassis")]}, "Memory": link("Modules"), "Storage": link("Storages")});
     let resources = json!({

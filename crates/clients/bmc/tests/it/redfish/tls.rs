@@ -83,7 +83,7 @@ impl Identity {
 
     fn acceptor(&self, versions: &[&'static rustls::SupportedProtocolVersion]) -> TlsAcceptor {
         let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(self.key_der.clone()));
-        let config = rustls::ServerConfig::builder_with_protocol_versions(versions)
+        let config = baton_config::tls::server_builder(versions)
             .with_no_client_auth()
             .with_single_cert(vec![self.der.clone()], key)
             .expect("a server configuration");
@@ -187,7 +187,7 @@ async fn a_pinned_certificate_needs_its_key() {
     let key = rustls::crypto::ring::sign::any_supported_type(&key).expect("a key");
     let mismatched = Arc::new(CertifiedKey::new(vec![own.der], key));
     for version in BOTH {
-        let config = rustls::ServerConfig::builder_with_protocol_versions(&[version])
+        let config = baton_config::tls::server_builder(&[version])
             .with_no_client_auth()
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&mismatched))));
         let server = Server::tls(Arc::new(config).into(), FakeBmc::new().handler()).await;

@@ -22,6 +22,7 @@ pub(super) struct Hardware {
     pub(super) critical_sensors: Vec<SensorKind>,
     pub(super) uuid: Option<baton_model::machine::SystemUuid>,
     pub(super) has_gaps: bool,
+    pub(super) starts_slowly: bool,
     pub(super) is_air_cooled: bool,
     pub(super) uuid_error: Option<Box<BmcError>>,
     /// The calls that have looked for faults, and their error.

@@ -68,6 +68,35 @@ fn a_reboot_leaves_no_machine_off_because_the_bmc_was_busy_for_a_while() {
 }
 
 #[test]
+fn only_a_start_without_a_timeout_gets_more_time_from_a_bmc_that_starts_slowly() {
+    for (request, timeout_s, starts_slowly, limit_s) in [
+        (PowerRequest::On, None, true, 150),
+        (PowerRequest::On, None, false, 60),
+        (PowerRequest::On, Some(60), true, 60),
+        (PowerRequest::Off, None, true, 60),
+    ] {
+        let mut world = World::new(|_| {});
+        if request == PowerRequest::On {
+            world.bmc = Ok(PowerReading::Off);
+        }
+        (world.obeys, world.hardware.starts_slowly) = (false, starts_slowly);
+        let caller = Caller::Operator;
+        world.request(
+            1,
+            NodeRequest::Power {
+                request,
+                timeout_s,
+                caller,
+            },
+        );
+        world.advance(seconds(limit_s - 5));
+        assert_eq!(world.error(), None, "{request} {timeout_s:?}");
+        world.advance(seconds(15));
+        assert!(world.error().is_some(), "{request} {timeout_s:?}");
+    }
+}
+
+#[test]
 fn every_power_request_outlasts_a_bmc_that_is_away_for_a_moment() {
     for error in [busy(), silent(), breaker_open()] {
         for request in [

@@ -10,7 +10,6 @@ use bytes::Bytes;
 use http_body_util::Full;
 use hyper::header::CONTENT_TYPE;
 use hyper::{Request, Uri};
-use rustls::ClientConfig;
 use std::net::IpAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -60,7 +59,7 @@ async fn publish(farm: Weak<Shared>, machine: u32, changed: Arc<Notify>) {
 /// Sends events to a destination. Gives up after the last retry, which deletes the subscription.
 async fn push(destination: String, mut events: Receiver<Bytes>, pause: Duration) {
     // Like a BMC whose subscription has `VerifyCertificate` off.
-    let tls = ClientConfig::builder().dangerous();
+    let tls = baton_config::tls::client_builder(rustls::DEFAULT_VERSIONS).dangerous();
     let tls = tls.with_custom_certificate_verifier(Arc::new(AnyCertificate));
     let tls = tls.with_no_client_auth();
     let client = Transport::new(tls, None, PUSH_TIMEOUT, RESPONSE_BYTES_MAX);

@@ -136,6 +136,8 @@ impl Agent {
                 .is_some_and(|token| token == self.token)
         });
         let is_command = request.method() == Method::POST;
+        let id = request.uri().path().strip_prefix("/v1/commands/");
+        let id = id.filter(|id| !id.is_empty()).map(str::to_owned);
         let body = Limited::new(request.into_body(), BODY_BYTES_MAX)
             .collect()
             .await;
@@ -145,6 +147,16 @@ impl Agent {
         } else if is_command {
             let command = serde_json::from_slice(&body).unwrap_or_default();
             self.begin(&command, guest)
+        } else if let Some(id) = id {
+            let commands = self.commands();
+            let found = commands
+                .iter()
+                .map(Command::to_json)
+                .find(|command| command["id"] == id);
+            found.map_or_else(
+                || (404, fault("Command Result not found.")),
+                |found| (200, found),
+            )
         } else {
             let commands = self.commands();
             let all: Vec<Value> = commands.iter().map(Command::to_json).collect();

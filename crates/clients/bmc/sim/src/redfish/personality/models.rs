@@ -173,3 +173,22 @@ pub const HUAWEI: Personality = Personality {
     },
     ..GENERIC
 };
+
+/// HPE iLO 7: it checks the firmware before each start, and shows nothing of that (Ironic bug
+/// 2191068).
+pub const ILO7: Personality = Personality {
+    name: "hpe-ilo7",
+    model: "ProLiant DL380 Gen12",
+    firmware: "iLO 7 v1.20",
+    ..ILO6
+};
+
+/// Intel S2600WF with recent firmware: it refuses cipher suite 3 with "insufficient resources for
+/// session" (siderolabs/sidero issue 926).
+pub const INTEL: Personality = Personality {
+    name: "intel-s2600wf",
+    vendor: "Intel Corporation",
+    model: "S2600WFT",
+    iana: 343,
+    ..GENERIC
+};
