@@ -73,7 +73,8 @@ section! {
     /// If `external_http_url` is set too, these agents fetch images from there.
     external_callback_url: Option<String> = Nothing;
     /// The `dhcp-hostsdir` of a dnsmasq on this host. baton sets the tag `baton` there for the MAC
-    /// addresses of all ports, and for all machines while it has to boot unknown ones.
+    /// addresses of all ports, and for all machines while it has to boot unknown ones. With a
+    /// range from `baton setup`, a second tag gives each booting machine its own part of the range.
     dhcp_hosts_directory: Option<PathBuf> = Nothing, ours;
     /// From where a BMC fetches `boot_iso`, `deploy_iso` and `rescue_iso`. `local`: from a
     /// conductor. `http` or `swift`: from their own URLs, if these are on a web server. For

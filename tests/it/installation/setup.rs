@@ -27,6 +27,11 @@ use std::process::{Command, Stdio};
 const KERNEL: &str = "a kernel";
 const RAMDISK: &str = "a ramdisk\nwith two lines";
 
+const DHCP_CLIENT: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/tests/it/scripts/dhcp_client.py"
+);
+
 fn fails(command: &mut Command, cause: &str) {
     let (is_success, printed) = outcome(command);
     assert!(
@@ -666,11 +671,7 @@ fn dnsmasq_boots_only_the_machines_of_baton_also_behind_a_relay() {
     // Returns what the machine with this number is offered through this relay.
     let offer = |number: u8, relay: &str| {
         let mut python = machines.command("python3");
-        python.arg(concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/tests/it/scripts/dhcp_client.py"
-        ));
-        succeeds(python.args([&format!("02:00:00:00:00:0{number}"), relay]))
+        succeeds(python.args([DHCP_CLIENT, &format!("02:00:00:00:00:0{number}"), relay]))
     };
     let becomes = |number, relay, expected: &str| {
         eventually(expected, || {
@@ -747,6 +748,18 @@ fn dnsmasq_boots_only_the_machines_of_baton_also_behind_a_relay() {
         relay,
         "lease 10.88.0 router 10.88.0.1 file undionly.kpxe",
     );
+    // Each block of this small pool is one address.
+    for (number, block) in [(4, 7), (5, 31)] {
+        let mac = format!("02:00:00:00:00:0{number}");
+        let file = lab.path("c1/hosts").join(format!("test-{number}"));
+        std::fs::write(file, format!("{mac},set:block{block}\n")).unwrap();
+        let mut python = machines.command("python3");
+        python.args([DHCP_CLIENT, &mac, direct, "address"]);
+        let expected = format!("lease 10.77.0.{}", 100 + block);
+        eventually(&expected, || {
+            (succeeds(&mut python).trim() == expected).then_some(())
+        });
+    }
     drop(server);
     succeeds(&mut setup("--network-boot all --relay none"));
     let _server = dnsmasq();

@@ -1,6 +1,6 @@
-"""dhcp_client.py MAC RELAY [ipxe]: asks as PXE firmware or iPXE does on the interface `cable`, and prints the offer.
+"""dhcp_client.py MAC RELAY [ipxe|address]: asks as PXE firmware or iPXE does on the interface `cable`, and prints the offer.
 
-With a RELAY other than 0.0.0.0, it acts as that relay for the server 10.77.0.1.
+With a RELAY other than 0.0.0.0, it acts as that relay for the server 10.77.0.1. Without `address`, it prints only the /24 of a lease.
 """
 
 import socket
@@ -26,7 +26,8 @@ except TimeoutError:
     print("nothing")
     sys.exit()
 
-words = ["lease", ".".join(map(str, offer[16:19]))] if any(offer[16:20]) else ["proxy"]
+address = offer[16:20] if sys.argv[3:] == ["address"] else offer[16:19]
+words = ["lease", ".".join(map(str, address))] if any(offer[16:20]) else ["proxy"]
 file, options = offer[108:236], offer[240:]
 while options[0] != 255:
     if options[0] == 3:

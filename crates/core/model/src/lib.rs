@@ -15,6 +15,7 @@ pub mod compat;
 pub mod console;
 pub mod corrections;
 pub mod deadlines;
+pub mod dhcp_pool;
 pub mod disks;
 pub mod driver;
 pub mod duration;

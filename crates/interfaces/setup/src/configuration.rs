@@ -98,7 +98,7 @@ fn template(site: &Site, layout: &Layout) -> String {
         }
     }
     let mut more = String::new();
-    if site.boots_known_only {
+    if site.lists_machines() {
         more += &format!("dhcp_hosts_directory = \"{}\"\n", layout.hosts().display());
     }
     if let Some(address) = site.bmc_address {

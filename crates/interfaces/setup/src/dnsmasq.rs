@@ -7,6 +7,7 @@ use crate::layout::{self, Layout};
 use crate::network::{self, Network};
 use crate::site::{CONDUCTORS_WITH_FAILOVER, Dhcp, Relay, Site};
 use anyhow::{Context as _, ensure};
+use baton_model::dhcp_pool::{self, DhcpPool};
 use std::net::Ipv4Addr;
 use std::path::Path;
 use std::process::Command;
@@ -16,6 +17,10 @@ pub(super) const PROGRAM: &str = "/usr/sbin/dnsmasq";
 
 const INSTALL: &str = "install `dnsmasq-base` and `ipxe` (Debian) or `dnsmasq` and `ipxe-bootimgs-x86` (Fedora), \
                        or use --dhcp off";
+
+/// From this size of a range on, machines of one rack are rarely offered the same address. A ping
+/// of each address, which stops dnsmasq for 3 s, then does more harm than good.
+const LARGE_RANGE: u32 = 15_000;
 
 const SCRIPT: &str = "baton.ipxe";
 const ARM_LOADER: &str = "arm64.efi";
@@ -64,6 +69,8 @@ const LOADERS: [Loader; 3] = [
 pub(super) struct NetworkBoot {
     configuration: String,
     script: String,
+    /// The addresses that this conductor leases in its own network.
+    pool: Option<DhcpPool>,
     /// The installed loaders, by their names on the TFTP server.
     loaders: Vec<(&'static str, &'static str)>,
     /// What dnsmasq does, for the operator.
@@ -116,8 +123,13 @@ dhcp-boot={known}tag:ipxe,{SCRIPT},,{address}
     );
     let part = own_part(site, &network)?;
     let (relayed, relayed_leases) = relays(site)?;
-    let mut summary = if let Some((first, last)) = part {
-        let (lines, summary) = leases(site, &network, (first, last), relayed_leases);
+    let pool = part.map(|(first, last)| DhcpPool {
+        first,
+        last,
+        leases: layout.leases(),
+    });
+    let mut summary = if let Some(pool) = &pool {
+        let (lines, summary) = leases(site, &network, pool, relayed_leases);
         text += &lines;
         summary
     } else {
@@ -141,11 +153,18 @@ dhcp-boot={known}tag:ipxe,{SCRIPT},,{address}
             layout.tftp().join(ARM_LOADER).display()
         );
     }
-    if site.boots_known_only {
+    if site.lists_machines() {
+        let purpose = if site.boots_known_only {
+            "Only the machines that the conductor lists there get a boot file."
+        } else {
+            "The conductor sets the tags of the blocks there."
+        };
         text += &format!(
-            "# Only the machines that the conductor lists there get a boot file.\ndhcp-hostsdir=\"{}\"\n",
+            "# {purpose}\ndhcp-hostsdir=\"{}\"\n",
             layout.hosts().display()
         );
+    }
+    if site.boots_known_only {
         // Firmware prefers the offer of a proxy, even one without a file.
         if part.is_none() {
             text += "dhcp-ignore=tag:!baton\n";
@@ -174,6 +193,7 @@ dhcp-boot={known}tag:ipxe,{SCRIPT},,{address}
     Ok(Some(NetworkBoot {
         configuration: text,
         script: script(site),
+        pool,
         loaders: installed
             .iter()
             .map(|(loader, place)| (loader.name, *place))
@@ -269,13 +289,20 @@ fn part_of(
     }))
 }
 
+/// Whether all ranges are large. In a small one, only a ping protects an address in use after the
+/// file of the leases is lost.
+fn has_large_ranges(site: &Site) -> bool {
+    let mut modes = site
+        .relays
+        .iter()
+        .map(|relay| relay.dhcp)
+        .chain([site.dhcp]);
+    modes.all(|mode| matches!(mode, Dhcp::Range(first, last) if last.to_bits().saturating_sub(first.to_bits()) >= LARGE_RANGE - 1))
+}
+
 /// Returns the options of a server that leases these addresses, and their description.
-fn leases(
-    site: &Site,
-    network: &Network,
-    (first, last): (Ipv4Addr, Ipv4Addr),
-    relayed: u32,
-) -> (String, String) {
+fn leases(site: &Site, network: &Network, pool: &DhcpPool, relayed: u32) -> (String, String) {
+    let DhcpPool { first, last, .. } = pool;
     let (interface, mask) = (&network.interface, network.mask);
     let size = last.to_bits() - first.to_bits() + 1;
     let total = size.saturating_add(relayed);
@@ -289,7 +316,7 @@ fn leases(
         .iter()
         .map(|address| format!(",{address}"))
         .collect();
-    let lines = format!(
+    let mut lines = format!(
         "# Other conductors lease the rest of the range. Never set `dhcp-authoritative`: this server\n\
          # would then refuse their leases.\n\
          dhcp-range={first},{last},{mask},12h\n\
@@ -303,6 +330,23 @@ fn leases(
         "dnsmasq on {interface} leases {first}-{last} to at most {size} machines\n\
          \x20             (a third of the range; the rest is for two more conductors)"
     );
+    if has_large_ranges(site) {
+        lines += "# Each ping would stop dnsmasq for 3 s.\nno-ping\n";
+    } else {
+        summary += &format!(
+            "\n              machines without a port or behind a relay can lose a boot; ranges of {LARGE_RANGE} addresses avoid that"
+        );
+    }
+    lines +=
+        "# Each booting machine gets the tag of another block, so no address is offered twice.\n";
+    for (number, block) in pool.blocks().enumerate() {
+        let tag = dhcp_pool::tag(number);
+        lines += &format!(
+            "dhcp-range=tag:{tag},{},{},{mask},12h\n",
+            block.start(),
+            block.end()
+        );
+    }
     for (is_missing, what, option) in [
         (gateway.is_none(), "router", "--gateway"),
         (site.dns.is_empty(), "name server", "--dns"),
@@ -363,6 +407,17 @@ impl NetworkBoot {
             }
         }
         files.update(&tftp.join(SCRIPT), &self.script, Readers::All)?;
+        let pool_file = layout.hosts().with_file_name(dhcp_pool::FILE);
+        match &self.pool {
+            Some(pool) => files::write(
+                &pool_file,
+                &serde_json::to_string(pool)?,
+                Readers::All,
+                layout,
+            )?,
+            None => files::remove(&pool_file)
+                .with_context(|| format!("could not remove {}", pool_file.display()))?,
+        }
         let file = layout.dnsmasq();
         files.update(&file, &self.configuration, Readers::All)?;
         let tested = Command::new(PROGRAM)

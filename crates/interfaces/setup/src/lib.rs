@@ -84,7 +84,7 @@ pub struct SetupArgs {
     #[arg(long)]
     name: Option<String>,
     /// How dnsmasq serves DHCP. Give `proxy` if the network has a DHCP server. Give a range, such
-    /// as `10.0.0.100-10.0.0.249`, if the network has no DHCP server. Give `off` to run no dnsmasq.
+    /// as `10.0.1.0-10.0.255.254`, if the network has no DHCP server. Give `off` to run no dnsmasq.
     /// Default: `proxy`, or `off` if this host uses a loopback address.
     #[arg(long, value_name = "MODE")]
     dhcp: Option<String>,
@@ -97,7 +97,7 @@ pub struct SetupArgs {
     dns: Vec<Ipv4Addr>,
     /// Serve another network of machines through a DHCP relay. Give the address of the router that
     /// relays DHCP, such as `10.1.0.1/24`, or the address with a DHCP range, such as
-    /// `10.1.0.1/24=10.1.0.100-10.1.0.249`. Can be repeated. `none` removes all relayed networks.
+    /// `10.1.0.1/16=10.1.1.0-10.1.255.254`. Can be repeated. `none` removes all relayed networks.
     #[arg(long, value_name = "ROUTER")]
     relay: Vec<String>,
     /// Which machines get a boot file from dnsmasq: only the machines that baton knows (`known`),
@@ -178,9 +178,6 @@ pub struct SetupArgs {
     /// With `--restore`: a copy of the site's `backup.key`. Default: the `backup.key` of this host.
     #[arg(long, value_name = "FILE", requires = "restore")]
     key: Option<PathBuf>,
-    /// Has no effect: each restore protects all machines that were free in the backup.
-    #[arg(long, requires = "restore", hide = true)]
-    protect_all: bool,
     /// Delete the records, audit log, keys and images of this conductor, and disable its services.
     /// Stop the conductor first. The backups stay, but a restore needs your own copy of
     /// `backup.key`.

@@ -176,8 +176,8 @@ pub(super) struct Site {
     /// Whether a whole fleet may be cleaned and deployed at once.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(super) has_fleet_limits: bool,
-    /// Whether no conductor of 0.8.0 can read the site's `baton.toml`. Other sites keep their file:
-    /// after a rollback, the admin endpoint would be open without `require_login`.
+    /// Whether the site was created by 0.9.0 or later, which has other limits and writes no
+    /// `require_login`. Older sites keep their file, because a changed one restarts the conductor.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(super) is_since_0_9: bool,
     /// The branch of the published deploy agent. `None` is `master`.
@@ -201,6 +201,11 @@ pub(super) struct Site {
 }
 
 impl Site {
+    /// Whether the conductor tells dnsmasq about its machines.
+    pub(super) const fn lists_machines(&self) -> bool {
+        self.boots_known_only || matches!(self.dhcp, Dhcp::Range(..))
+    }
+
     pub(super) fn new(first: Conductor, port: Option<u16>) -> Self {
         let is_local = first.address.is_loopback();
         Self {

@@ -1,11 +1,17 @@
-//! Tells dnsmasq which machines are baton's, so that it offers no boot file to others.
+//! Tells dnsmasq which machines are baton's, so that it offers no boot file to others, and from
+//! which block of its pool a booting machine gets an address.
 //!
 //! dnsmasq reads each file of its `dhcp-hostsdir` when it changes, and then prefers the new line.
 //! It does not forget the line of a deleted file, so a machine is withdrawn with another tag.
 
 use super::Inner;
+use super::dhcp_blocks::{self, Blocks, Leases};
+use baton_model::dhcp_pool::{self, DhcpPool};
 use baton_model::machine::is_mac;
+use baton_model::nic;
+use baton_model::node::ramdisk::Ramdisk;
 use baton_model::object::Kind;
+use baton_model::state::ClusterState;
 use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
 use std::io;
@@ -23,8 +29,12 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after an update, as a multiple of its duration: a large fleet takes 2 % of a core.
 const PAUSE_FACTOR: u32 = 50;
 
-/// Whether each MAC address is offered a boot file, as far as that has been written.
-type Written = BTreeMap<String, Option<bool>>;
+/// What the files say.
+struct Written {
+    /// The tags of each MAC address; empty until this process has written them.
+    tags: BTreeMap<String, String>,
+    blocks: Blocks,
+}
 
 /// Keeps the files in `directory` up to date, for as long as the service exists.
 pub(super) async fn maintain(inner: Weak<Inner>, directory: PathBuf) {
@@ -52,21 +62,55 @@ fn update(inner: &Inner, directory: &Path, known: Option<Written>) -> io::Result
         if let Some(mac) = port.fields().get("address").and_then(|mac| mac.as_str())
             && is_mac(mac)
         {
-            written.entry(mac.to_owned()).or_default();
+            written.tags.entry(mac.to_owned()).or_default();
         }
     }
-    for (mac, is_offered) in &mut written {
-        let wanted = is_open || state.objects().by_address(Kind::Port, mac).is_some();
-        if is_offered.replace(wanted) != Some(wanted) {
-            let tag = if wanted { "baton" } else { "foreign" };
+    written.blocks = blocks(&state, directory, &written.blocks);
+    for (mac, tags) in &mut written.tags {
+        let port = state.objects().by_address(Kind::Port, mac);
+        let is_offered = is_open || port.is_some();
+        let mut wanted = if is_offered {
+            "set:baton"
+        } else {
+            "set:foreign"
+        }
+        .to_owned();
+        let block = port.and_then(|port| written.blocks.get(&port.node?));
+        wanted.extend(block.map(|block| format!(",set:{}", dhcp_pool::tag(*block))));
+        if *tags != wanted {
+            *tags = wanted;
             // dnsmasq ignores names that begin with a dot, and reads as another user.
             let draft = directory.join(".draft");
-            fs::write(&draft, format!("{mac},set:{tag}\n"))?;
+            fs::write(&draft, format!("{mac},{tags}\n"))?;
             fs::set_permissions(&draft, Permissions::from_mode(0o644))?;
             fs::rename(&draft, directory.join(if mac == ANY { "any" } else { mac }))?;
         }
     }
     Ok(written)
+}
+
+/// Returns the blocks of the machines that boot the ramdisk, and have no lease. There are none
+/// unless `baton setup` has described a pool.
+#[cfg_attr(
+    check_file_calls,
+    expect(clippy::disallowed_methods, reason = "runs on a blocking thread")
+)]
+fn blocks(state: &ClusterState, directory: &Path, former: &Blocks) -> Blocks {
+    let booting = Vec::from_iter(state.nodes().filter(|node| Ramdisk::is_booting(node)));
+    if booting.is_empty() {
+        return Blocks::new();
+    }
+    let described = fs::read(directory.with_file_name(dhcp_pool::FILE)).unwrap_or_default();
+    let Ok(pool) = serde_json::from_slice::<DhcpPool>(&described) else {
+        return Blocks::new();
+    };
+    let leases = Leases::parse(&fs::read_to_string(&pool.leases).unwrap_or_default());
+    let needs_address = |node: &_| {
+        let ports = nic::ports(state, *node);
+        !ports.is_empty() && !ports.iter().any(|(mac, _)| leases.has(mac))
+    };
+    let nodes = Vec::from_iter(booting.iter().map(|node| node.id).filter(needs_address));
+    dhcp_blocks::assign(&pool, &leases, &nodes, former)
 }
 
 /// Returns the addresses for which an earlier process has written a file.
@@ -75,10 +119,16 @@ fn update(inner: &Inner, directory: &Path, known: Option<Written>) -> io::Result
     expect(clippy::disallowed_methods, reason = "runs on a blocking thread")
 )]
 fn list(directory: &Path) -> io::Result<Written> {
-    let mut found = Written::from([(ANY.to_owned(), None)]);
+    let mut tags = BTreeMap::from([(ANY.to_owned(), String::new())]);
     for entry in fs::read_dir(directory)? {
         let name = entry?.file_name().into_string().ok();
-        found.extend(name.filter(|name| is_mac(name)).map(|mac| (mac, None)));
+        tags.extend(
+            name.filter(|name| is_mac(name))
+                .map(|mac| (mac, String::new())),
+        );
     }
-    Ok(found)
+    Ok(Written {
+        tags,
+        blocks: Blocks::new(),
+    })
 }
