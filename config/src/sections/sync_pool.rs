@@ -25,6 +25,7 @@ section! {
     suspects_max: u32 = 512, ours, live, range(1, 100_000);
     /// Maximum number of concurrent calls in one address block to BMCs that did not respond to the
     /// last call.
+    /// The reads for an emergency stop, a lockout or a fence do not count.
     suspects_per_block: u32 = 16, ours, live, range(1, 100_000);
     /// Prefix length of an IPv4 address block.
     block_prefix_ipv4: u8 = 24, ours, range(8, 32);

@@ -184,11 +184,11 @@ impl BmcState {
                     probe_at,
                     user_at,
                 } => {
-                    lane = Lane::Suspect;
-                    let opens = match job.priority {
-                        Priority::Emergency | Priority::StopCheck => now,
-                        Priority::User => user_at,
-                        _ => probe_at,
+                    let opens;
+                    (lane, opens) = match job.priority {
+                        Priority::Emergency | Priority::StopCheck => (Lane::Stop, now),
+                        Priority::User => (Lane::Suspect, user_at),
+                        _ => (Lane::Suspect, probe_at),
                     };
                     // A sensor call is already refused after a single timeout of this BMC; other
                     // calls only after `open_after` timeouts.

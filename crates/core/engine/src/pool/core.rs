@@ -2,10 +2,11 @@
 //! jobs start.
 //!
 //! A *job* is one call. A *slot* is the room for one running call under a concurrency limit. There
-//! are two *lanes*, which are sets of slots with separate limits. A call to a BMC that did not
+//! are three *lanes*, which are sets of slots with separate limits. A call to a BMC that did not
 //! respond last time, or a call that takes much longer than usual, occupies its slot for seconds
 //! and sends almost nothing. Such a call runs in the *suspect* lane, so that dead BMCs do not take
-//! the slots of the *healthy* lane. The *class* of a job is its lane and its priority.
+//! the slots of the *healthy* lane. The reads of a stop have the *stop* lane instead. The *class*
+//! of a job is its lane and its priority.
 //!
 //! The next job is found through three levels of indexes:
 //!

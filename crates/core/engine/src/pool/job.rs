@@ -286,6 +286,9 @@ pub struct JobId(pub(super) NonZeroU64);
 pub(super) enum Lane {
     Healthy = 0,
     Suspect = 1,
+    /// The calls of a stop to a BMC that did not respond. No limit of a block applies, because the
+    /// other BMCs of a row can stay dark for long.
+    Stop = 2,
 }
 
 /// A `Lane` and a `Priority`, combined into one number. The pool keeps one set of startable jobs
@@ -293,7 +296,7 @@ pub(super) enum Lane {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Class(u8);
 
-pub(super) const LANES: usize = 2;
+pub(super) const LANES: usize = 3;
 pub(super) const CLASSES: usize = LANES * Priority::COUNT;
 
 impl Class {
@@ -306,10 +309,10 @@ impl Class {
     }
 
     pub(super) const fn lane(self) -> Lane {
-        if self.index() < Priority::COUNT {
-            Lane::Healthy
-        } else {
-            Lane::Suspect
+        match self.index() / Priority::COUNT {
+            0 => Lane::Healthy,
+            1 => Lane::Suspect,
+            _ => Lane::Stop,
         }
     }
 
@@ -327,12 +330,16 @@ impl Class {
         let [a, b, c] = order;
         [
             Self::new(Lane::Healthy, a),
+            Self::new(Lane::Stop, a),
             Self::new(Lane::Suspect, a),
             Self::new(Lane::Healthy, b),
+            Self::new(Lane::Stop, b),
             Self::new(Lane::Suspect, b),
             Self::new(Lane::Healthy, c),
+            Self::new(Lane::Stop, c),
             Self::new(Lane::Suspect, c),
             Self::new(Lane::Healthy, Priority::Sensors),
+            Self::new(Lane::Stop, Priority::Sensors),
             Self::new(Lane::Suspect, Priority::Sensors),
         ]
     }

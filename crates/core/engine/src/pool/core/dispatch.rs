@@ -79,9 +79,19 @@ impl<T> SyncPool<T> {
                 limit.min(self.settings.limit_initial)
             }
             Lane::Healthy => limit,
+            Lane::Suspect | Lane::Stop
+                if self.suspects_in_flight() >= self.settings.suspects_max =>
+            {
+                0
+            }
             Lane::Suspect => self.suspect_quota,
+            Lane::Stop => self.settings.suspects_max,
         };
         self.in_flight[lane as usize] < slots
+    }
+
+    pub(super) const fn suspects_in_flight(&self) -> usize {
+        self.in_flight[Lane::Suspect as usize] + self.in_flight[Lane::Stop as usize]
     }
 
     /// Returns the number of waiting reads of power states, or 0 if no job waits for a slot.

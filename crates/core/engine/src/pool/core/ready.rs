@@ -156,6 +156,7 @@ impl Block {
             Lane::Healthy if class.is_sensors() => settings.block_max.div_ceil(2),
             Lane::Healthy => settings.block_max,
             Lane::Suspect => settings.block_suspects_max,
+            Lane::Stop => usize::MAX,
         };
         self.in_flight[class.lane() as usize] < places
     }

@@ -13,7 +13,7 @@ impl<T> SyncPool<T> {
         let mut stats = PoolStats {
             limit: self.concurrency.limit(),
             in_flight: self.in_flight[0],
-            suspects_in_flight: self.in_flight[1],
+            suspects_in_flight: self.suspects_in_flight(),
             waiting: self.waiting,
             bmcs: self.bmcs.len(),
             silent: 0,

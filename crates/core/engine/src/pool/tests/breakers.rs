@@ -500,3 +500,28 @@ fn each_reason_to_try_a_refused_login_allows_one_attempt() {
     fixture.run_job(with(8), Outcome::Answered);
     fixture.run_job(with(0), Outcome::Answered);
 }
+
+#[test]
+fn the_reads_of_a_stop_in_a_dark_row_share_only_the_limit_of_the_conductor() {
+    let mut fixture = PoolFixture::new(PoolSettings {
+        suspects_max: 80,
+        ..PoolSettings::default()
+    });
+    for bmc in 0..100 {
+        fixture.run_job(
+            job(fixture.now, bmc, Priority::Sync),
+            Outcome::Failed(&silent()),
+        );
+    }
+    let mut started = |bmcs: std::ops::Range<u64>, priority| {
+        for bmc in bmcs {
+            fixture.submit(job(fixture.now, bmc, priority));
+        }
+        fixture.pass(secs(1));
+        fixture.started().len()
+    };
+    assert_eq!(started(0..40, Priority::StopCheck), 40);
+    // They take no place of the block.
+    assert_eq!(started(40..60, Priority::User), 16);
+    assert_eq!(started(60..100, Priority::Emergency), 24);
+}
