@@ -11,7 +11,16 @@ const KEY: &str =
 
 /// Returns a site, and the names of its machines, which are off and have no system.
 fn site(data: &Path, step_ms: &str) -> (Dev, Vec<String>) {
-    let dev = Dev::start_with(4, data, &["--conductors=1", "--step-delay", step_ms]);
+    configured_site(data, step_ms, &[])
+}
+
+fn configured_site(data: &Path, step_ms: &str, variables: &[(&str, &str)]) -> (Dev, Vec<String>) {
+    let dev = Dev::start_configured(
+        4,
+        data,
+        &["--conductors=1", "--step-delay", step_ms],
+        variables,
+    );
     let names = Vec::from_iter(dev.nodes(1).into_keys());
     for name in &names {
         let path = format!("/v1/nodes/{name}/states/power");
@@ -81,6 +90,21 @@ fn machines_wait_with_their_agents_and_boot_the_ramdisk_once() {
         assert_eq!(ramdisk_boots(&dev, name), 1, "{name}");
         assert_eq!(of_machine(&dev, name, "disk")["writes"], 1, "{name}");
     }
+    dev.stop();
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_low_limit_of_deployments_also_limits_early_boots() {
+    let data = tempfile::tempdir().unwrap();
+    let limit = [("BATON__CONDUCTOR__MAX_CONCURRENT_DEPLOY", "1")];
+    let (dev, _) = configured_site(data.path(), "600000", &limit);
+    let _client = deploy(&dev, "?widen=true", false);
+    eventually("an agent", || waiting(&dev).pop());
+    // The next early boots would have begun within a second.
+    std::thread::sleep(std::time::Duration::from_secs(3));
+    let is_on = |node: &&Value| node["power_state"] == "power on";
+    assert_eq!(dev.nodes(1).values().filter(is_on).count(), 2);
     dev.stop();
 }
 

@@ -182,10 +182,14 @@ impl Machine {
 
     fn agent(&mut self, node: &NodeRecord) -> Result<&mut Agent, ProvisionError> {
         let agent = self.agent.as_mut().filter(|agent| agent.is_serving);
-        let agent = agent.ok_or_else(|| ProvisionError::transient("the agent is unreachable"))?;
+        let gone = |text, is_final| ProvisionError {
+            is_agent_gone: true,
+            ..ProvisionError::new(text, is_final)
+        };
+        let agent = agent.ok_or_else(|| gone("the agent is unreachable", false))?;
         match Ramdisk::of(node) {
             Some(ramdisk) if *ramdisk.token() == *agent.token => Ok(agent),
-            _ => Err(ProvisionError::permanent("the agent has refused the token")),
+            _ => Err(gone("the agent has refused the token", true)),
         }
     }
 

@@ -59,6 +59,10 @@ impl Backend for Conductor {
         self.provided
     }
 
+    fn deployments_max(&self) -> usize {
+        usize::MAX
+    }
+
     fn request_id(&self) -> RequestId {
         RequestId(format!("fleet-{}", self.last_id.fetch_add(1, Relaxed)).into())
     }

@@ -15,6 +15,7 @@ use baton_model::node::provision::Verb;
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::NodeRequest::EarlyBoot;
+use std::time::Duration;
 
 fn waiting() -> Scenario {
     flow("early boot", Available, EarlyBoot(Start), Available)
@@ -78,6 +79,44 @@ fn a_deployment_boots_again_if_the_early_boot_is_of_no_use() {
     assert_eq!(other_mode.try_request(verb(Verb::Deploy)), Ok(()));
     other_mode.run_until(|world| world.node().is_locked());
     assert_ne!(token(&other_mode), former);
+}
+
+#[test]
+fn an_early_boot_that_hangs_leaves_the_deployment_its_retry() {
+    let mut world = World::new(&deployed().prepared(|machine| machine.hang_boots(2)));
+    world.ends_in(Active);
+    assert_eq!(starts(&world), 4);
+}
+
+#[test]
+fn a_deployment_boots_at_once_if_the_waiting_agent_is_gone() {
+    for is_restarted in [false, true] {
+        let mut world = World::until(&waiting(), has_agent);
+        world.checker = None;
+        world.machine.switch_off_by_hand();
+        if is_restarted {
+            world.machine.switch_on_by_hand();
+        }
+        let requested = world.now;
+        assert_eq!(world.try_request(verb(Verb::Deploy)), Ok(()));
+        world.run_until(|world| world.node().provision_state == Active);
+        assert!(
+            world.now.since(requested) < Duration::from_secs(180),
+            "{is_restarted}"
+        );
+    }
+}
+
+#[test]
+fn a_deployment_outlasts_a_restart_of_the_bmc_after_an_early_boot() {
+    for is_reached in [boots, has_agent] {
+        let mut world = World::until(&waiting(), is_reached);
+        world.run_until(|world| !world.node().is_locked());
+        let back = world.now + Duration::from_secs(150);
+        world.machine.silence_until(back);
+        assert_eq!(world.try_request(verb(Verb::Deploy)), Ok(()));
+        world.ends_in(Active);
+    }
 }
 
 #[test]

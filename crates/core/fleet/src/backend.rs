@@ -200,6 +200,9 @@ pub trait Backend: Send + Sync {
     /// What the configuration provides for deployments.
     fn provided(&self) -> Provided;
 
+    /// `max_concurrent_deploy`
+    fn deployments_max(&self) -> usize;
+
     /// Generates the id for a request.
     fn request_id(&self) -> RequestId;
 

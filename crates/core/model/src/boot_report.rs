@@ -8,7 +8,6 @@ use crate::env::Clock;
 use crate::hardware::PowerDriver;
 use crate::ids::{NodeId, RequestId, Revision};
 use crate::inspection::report::is_inspecting;
-use crate::level::Feature;
 use crate::machine::SystemUuid;
 use crate::node::edit::Refused;
 use crate::node::ramdisk::{BootMethod, Ramdisk, boots_iso};
@@ -119,12 +118,12 @@ pub fn booting_without_ports(state: &ClusterState) -> impl Iterator<Item = &Arc<
 }
 
 /// Returns the UUID that an unknown machine needs to get the ramdisk for this node without ports;
-/// `None` if each machine gets it.
+/// `None` if each machine gets it. IPMI BMCs disagree on the order of a UUID's bytes.
 #[must_use]
-pub fn expected_uuid(state: &ClusterState, node: &NodeRecord) -> Option<SystemUuid> {
+pub fn expected_uuid(node: &NodeRecord) -> Option<SystemUuid> {
     let uuid = node.system_uuid().filter(|uuid| !uuid.is_placeholder())?;
     let serves_any = Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.serves_any_machine());
-    (state.has(Feature::ExpectedMachines) && !serves_any).then_some(uuid)
+    (PowerDriver::of(node) == PowerDriver::Redfish && !serves_any).then_some(uuid)
 }
 
 /// Whether the node has a port that identifies its machine.

@@ -1,7 +1,7 @@
 //! Heartbeats of the deploy agent.
 
 use super::{NodeCore, Phase, Work, WorkEvent};
-use crate::interface::{CallerId, Context, Effect};
+use crate::interface::{CallerId, Context, Effect, LogEvent};
 use baton_model::command::NodeChange;
 use baton_model::json::Json;
 use baton_model::node::edit::Refused;
@@ -41,7 +41,7 @@ impl NodeCore {
         let is_idle = matches!(self.phase, Phase::Idle) && context.is_owner;
         if has_new_data && is_idle && Ramdisk::is_early(node) && !node.is_locked() {
             // If the proposal fails, the agent's next heartbeat repeats it.
-            let changes = self.note_heartbeat(context, heartbeat);
+            let changes = self.note_heartbeat(context, heartbeat, out);
             self.propose_if_unchanged(changes, out);
             return Ok(());
         }
@@ -58,7 +58,7 @@ impl NodeCore {
             };
         };
         let event = if has_new_data {
-            WorkEvent::AgentHeartbeat(self.note_heartbeat(context, heartbeat))
+            WorkEvent::AgentHeartbeat(self.note_heartbeat(context, heartbeat, out))
         } else {
             WorkEvent::PollNow
         };
@@ -66,8 +66,20 @@ impl NodeCore {
         Ok(())
     }
 
-    /// Adds a heartbeat with new data to the timeline, and returns the changes that store it.
-    fn note_heartbeat(&mut self, context: Context<'_>, heartbeat: &Heartbeat) -> Vec<NodeChange> {
+    /// Adds a heartbeat with new data to the timeline, and returns the changes that store it. The
+    /// first one tells how long the boot has taken.
+    fn note_heartbeat(
+        &mut self,
+        context: Context<'_>,
+        heartbeat: &Heartbeat,
+        out: &mut Vec<Effect>,
+    ) -> Vec<NodeChange> {
+        if let Some(started_at) = self.contact.started_at.take()
+            && Ramdisk::is_awaited(&self.record)
+        {
+            let took = context.now.since(started_at);
+            out.push(Effect::Log(LogEvent::Booted { took }));
+        }
         let message = format!("heartbeat of the deploy agent from {}", heartbeat.url);
         self.timeline.add(context.wall, Entry::plain(message));
         let mut info = self.record.driver_internal_info.to_map();

@@ -44,11 +44,6 @@ impl NodeCore {
         if Ramdisk::is_booting(&self.record) {
             let watch = self.contact.boot.get_or_insert_default();
             watch.update(&self.record, context);
-            if watch.take_restart(&self.record, context)
-                && let Some(work) = self.phase.take_work_if(|_| true)
-            {
-                self.drive_work(context, work, WorkEvent::BootOverdue, out);
-            }
         }
         let watch = &mut self.contact.boot;
         let problem = watch.as_deref_mut().and_then(BootWatch::take_unlogged);

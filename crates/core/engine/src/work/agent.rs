@@ -9,6 +9,7 @@
 use super::{Action, BootWatch, LockEntry, Next, NodeView, Rules, by, files, shutdown};
 use baton_model::authority::authors::has_former_medium;
 use baton_model::command::NodeChange;
+use baton_model::disks::hints_overrule_root_volume;
 use baton_model::hardware::{
     DeployInterface, ManagementInterface, NetworkInterface, PowerDriver, Slot, Validation, validate,
 };
@@ -39,10 +40,6 @@ const BOOT_MARGIN: Duration = Duration::from_secs(60);
 /// throughout, so it does not show when the reset happens. During this delay, a heartbeat or a boot
 /// device could still belong to the previous boot.
 const RESET_DELAY: Duration = Duration::from_secs(3);
-
-/// An agent that waits sends a heartbeat at least every three minutes. This is the default of
-/// `fast_track_timeout` too.
-const EARLY_SILENCE_MAX: Duration = Duration::from_secs(300);
 
 /// Returns the contents of the Raft log entry that takes the lock for work with the agent. The
 /// overall time limit is long, because each wait within the work has a limit of its own.
@@ -84,31 +81,23 @@ pub(super) fn set_shutdown_pending(view: NodeView<'_>, ramdisk: bool) -> Option<
     left.change(view.node)
 }
 
-/// Returns the changes that revoke a ramdisk from earlier work, unless its agent is still alive and
-/// fast track can reuse it.
-pub(super) fn revoke_if_stale(view: NodeView<'_>) -> Vec<NodeChange> {
-    let fast_track = view.context.settings.fast_track.zip(view.last_heartbeat);
-    let is_alive = view.node.power_state == Some(PowerState::On)
-        && fast_track.is_some_and(|(max, called)| view.context.now.since(called) < max);
-    let is_usable = |one: Ramdisk| one.is_reusable() && one.early_mode().is_none();
-    let is_reusable = is_alive && Ramdisk::of(view.node).is_some_and(is_usable);
-    if is_reusable {
-        Vec::new()
-    } else {
-        revoke(view)
-    }
-}
-
-/// Whether a deployment goes on with an early boot: the machine still boots, or its agent is alive.
-pub(super) fn takes_early_boot(view: NodeView<'_>) -> bool {
-    let (node, now) = (view.node, view.context.now);
-    let is_alive = (view.last_heartbeat).is_some_and(|at| now.since(at) < EARLY_SILENCE_MAX);
-    Ramdisk::of(node).is_some_and(|ramdisk| {
-        ramdisk.early_mode() == Some(boot::wanted_mode(node))
-            && ramdisk.is_reusable()
-            && node.power_state == Some(PowerState::On)
-            && (ramdisk.url.is_none() || is_alive)
-    })
+/// Returns the changes that revoke a ramdisk from earlier work, unless this work goes on with its
+/// boot: a deployment with an early boot, or any work with an agent that fast track has kept. If
+/// that agent turns out to be gone, the machine boots again.
+pub(super) fn revoke_if_stale(view: NodeView<'_>, flow: Option<Flow>) -> Vec<NodeChange> {
+    let node = view.node;
+    let is_deployment = flow == Some(Flow::Deploy);
+    let is_wanted = |ramdisk: &Ramdisk| match ramdisk.early_mode() {
+        Some(mode) => is_deployment && mode == boot::wanted_mode(node),
+        None if is_deployment && hints_overrule_root_volume(node) => false,
+        None => {
+            let fast_track = view.context.settings.fast_track.zip(view.last_heartbeat);
+            fast_track.is_some_and(|(max, called)| view.context.now.since(called) < max)
+        }
+    };
+    let goes_on = node.power_state == Some(PowerState::On)
+        && Ramdisk::of(node).is_some_and(|ramdisk| ramdisk.is_reusable() && is_wanted(&ramdisk));
+    if goes_on { Vec::new() } else { revoke(view) }
 }
 
 /// Validates the given interfaces from the record alone, without any call.
@@ -186,7 +175,11 @@ pub(super) fn ensure_running(view: NodeView<'_>) -> Option<Next> {
         // up the token. So begin a new boot, and do not count the interrupted one as failed.
         Some(begin_boot(view, ramdisk.boots().saturating_sub(1)))
     } else if ramdisk.early_mode().is_some() {
-        Some(Next::Save(vec![by(Verb::Wait)]))
+        // The record can be a minute old.
+        Some(Next::Run(vec![Action::IfPower {
+            on: vec![Action::Then(Next::Save(vec![by(Verb::Wait)]))],
+            off: vec![Action::Then(Next::Save(revoke(view)))],
+        }]))
     } else {
         Some(boot_actions(view, &ramdisk).map_or_else(Next::Fail, Next::Run))
     }
@@ -542,9 +535,10 @@ fn agent_timeout(view: NodeView<'_>) -> Duration {
     max.unwrap_or(WORK_LIMIT)
 }
 
-/// Returns the timeout of this boot. The ramdisk is booted at most twice, so each boot gets at most
-/// half of the configured timeout. The first boot times out earlier: a minute after the usual boot
-/// time of such machines, if that time is known and a timeout is configured.
+/// Returns the timeout of this boot, which counts from the start of the machine. A work boots the
+/// ramdisk at most twice, so each boot gets at most half of the configured timeout. The first boot
+/// times out earlier: a minute after the usual boot time of such machines, if that time is known
+/// and a timeout is configured.
 fn boot_timeout(view: NodeView<'_>, ramdisk: &Ramdisk) -> Duration {
     let half = agent_timeout(view) / BOOTS_MAX;
     let usual = view.context.usual_boot;
@@ -566,7 +560,9 @@ pub(super) fn poll_agent(view: NodeView<'_>, call: AgentCall) -> Action {
 /// Handles a boot without a heartbeat: boots again, or fails after `BOOTS_MAX` boots.
 /// `cause` says how far the boot has come, and what to check.
 pub(super) fn on_boot_timeout(view: NodeView<'_>, cause: &str) -> Next {
-    let boots = Ramdisk::of(view.node).map_or(BOOTS_MAX, |ramdisk| ramdisk.boots());
+    // An early boot is none of this work's boots.
+    let own_boots = |ramdisk: Ramdisk| ramdisk.early_mode().map_or(ramdisk.boots(), |_| 0);
+    let boots = Ramdisk::of(view.node).map_or(BOOTS_MAX, own_boots);
     if boots < BOOTS_MAX {
         return boot_again(view, boots);
     }

@@ -5,7 +5,7 @@
 use crate::interface::Context;
 use baton_model::env::Mono;
 use baton_model::inspection::report::is_inspecting;
-use baton_model::node::ramdisk::{BOOTS_MAX, BootMethod, Ramdisk};
+use baton_model::node::ramdisk::{BootMethod, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
 use baton_model::timeline::{Entry, EntryKind, Item};
@@ -22,10 +22,6 @@ const LOADING_GAP_MAX: Duration = Duration::from_secs(60);
 /// The most time that downloads add to one wait: a ramdisk of 400 MiB, if 270 machines share
 /// 1 Gbit/s. Without a limit, a BMC that keeps reading its medium would prevent the timeout.
 const LOADING_MAX: Duration = Duration::from_secs(900);
-
-/// A refused machine can be this one, with another UUID than its BMC reports. The second boot
-/// begins this long afterwards, unless a machine with the right UUID calls meanwhile.
-const RESTART_AFTER_REFUSAL: Duration = Duration::from_secs(60);
 
 /// Maximum number of log lines per wait, because callers without a login can cause them. A boot
 /// rarely has more than two problems.
@@ -49,11 +45,8 @@ enum Stage {
 enum Recognition {
     #[default]
     Nothing,
-    /// A machine was refused, and none had the UUID. With the time of the second boot, while that
-    /// is planned.
-    Refused(Option<Mono>),
-    /// Like `Refused`, after that time.
-    Overdue,
+    /// A machine was refused, and none had the UUID.
+    Refused,
     /// A machine with the UUID was served.
     Served,
 }
@@ -109,27 +102,7 @@ impl BootWatch {
 
     /// Whether baton may have refused the node's own machine for its UUID.
     pub(crate) const fn may_be_refused(&self) -> bool {
-        matches!(
-            self.recognition,
-            Recognition::Refused(_) | Recognition::Overdue
-        )
-    }
-
-    /// Plans the second boot after a refusal. Returns `true` once, when that boot is due.
-    pub(crate) fn take_restart(&mut self, node: &NodeRecord, context: Context<'_>) -> bool {
-        let Recognition::Refused(at) = &mut self.recognition else {
-            return false;
-        };
-        let is_first = node.provision_state.is_waiting()
-            && Ramdisk::of(node).is_some_and(|one| one.boots() < BOOTS_MAX);
-        // A usual boot time keeps the restart out of the self-test.
-        let delay = context.usual_boot.unwrap_or_default() + RESTART_AFTER_REFUSAL;
-        *at = is_first.then(|| at.unwrap_or(context.now + delay));
-        let is_due = at.is_some_and(|at| at <= context.now);
-        if is_due {
-            self.recognition = Recognition::Overdue;
-        }
-        is_due
+        matches!(self.recognition, Recognition::Refused)
     }
 
     /// Takes an observation. Returns whether the timeline should show it.
@@ -164,7 +137,7 @@ impl BootWatch {
             }
             EntryKind::UnexpectedMachine => {
                 if self.recognition == Recognition::Nothing {
-                    self.recognition = Recognition::Refused(None);
+                    self.recognition = Recognition::Refused;
                 }
                 return false;
             }
@@ -200,13 +173,9 @@ impl BootWatch {
         (self.due, self.is_overdue) = (None, true);
     }
 
-    /// Returns when [`Self::update`] and [`Self::take_restart`] have to be called.
-    pub(crate) fn due(&self) -> Option<Mono> {
-        let restart = match self.recognition {
-            Recognition::Refused(at) => at,
-            _ => None,
-        };
-        self.due.into_iter().chain(restart).min()
+    /// Returns when [`Self::update`] has to be called.
+    pub(crate) const fn due(&self) -> Option<Mono> {
+        self.due
     }
 
     /// Returns what is missing, and what to check if it stays so.

@@ -58,6 +58,9 @@ pub(crate) struct Contact {
     pub(crate) last_heartbeat: Option<Mono>,
     /// When the last power command was sent, unless provision work has sent it.
     pub(super) switched_at: Option<Mono>,
+    /// When this conductor has seen the machine start after its last power command. A boot counts
+    /// from then, whichever work has begun it.
+    pub(crate) started_at: Option<Mono>,
     /// Set while the machine boots the deploy agent, and after an agent was refused.
     pub(crate) boot: Option<Box<BootWatch>>,
     pub(crate) updates: Updates,

@@ -11,12 +11,10 @@ use super::{
     agent, by,
 };
 use baton_model::command::{LimitedWork, NodeChange};
-use baton_model::disks::hints_overrule_root_volume;
 use baton_model::driver::python::is_truthy;
 use baton_model::hardware::root_device::choice::{hints_in, impossible};
 use baton_model::hardware::{DeployInterface, Slot};
 use baton_model::json::Json;
-use baton_model::level::Feature;
 use baton_model::machine::{
     AgentCall, AgentSteps, BmcCommand, CallResponse, Flow, Network, ProvisionCall,
 };
@@ -310,7 +308,7 @@ impl FlowWork {
             }
             Flow::Service => {}
         }
-        if is_first && Feature::Holders.is_in(view.context.level) {
+        if is_first {
             of_disks.extend(handover::data_left(view, self.flow, &list));
         }
         let of_plan = match disk_plan::fit(node, self.flow, &mut progress, &mut list, found) {
@@ -414,12 +412,10 @@ impl WorkKind for FlowWork {
 
     fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
         let is_unhold = matches!(self.requested, Some((Verb::Unhold, _)));
-        let left_over = if is_unhold || self.flow == Flow::Deploy && agent::takes_early_boot(view) {
+        let left_over = if is_unhold {
             Vec::new()
-        } else if self.flow == Flow::Deploy && hints_overrule_root_volume(view.node) {
-            agent::revoke(view)
         } else {
-            agent::revoke_if_stale(view)
+            agent::revoke_if_stale(view, Some(self.flow))
         };
         let mut node = view.node.clone();
         if !left_over.is_empty() {

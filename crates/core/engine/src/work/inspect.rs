@@ -69,7 +69,7 @@ impl WorkKind for Inspect {
     fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
         let mut changes = Vec::from_iter(self.store_ends_off(view.node));
         if view.node.interfaces.inspect == InspectInterface::Agent {
-            changes.extend(agent::revoke_if_stale(view));
+            changes.extend(agent::revoke_if_stale(view, None));
         }
         agent::lock_entry(changes)
     }

@@ -61,6 +61,7 @@ use baton_model::node::logins::Stage;
 use baton_model::node::power::{Caller, PowerCause, PowerRequest, PowerState};
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::queued::Queued;
+use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::node::NodeRequest;
 use baton_model::settings::NodeSettings;
@@ -113,10 +114,15 @@ pub(super) trait WorkKind: fmt::Debug + Send + Sync {
     }
 
     /// Returns how long a busy or unreachable BMC is retried before the work fails. By default,
-    /// this time is shorter as long as the work has sent no command. A failure at that point loses
-    /// little, and a user who has mistyped the BMC's address gets the error soon.
+    /// this time is shorter until a command was sent, or the ramdisk booted. A failure at that
+    /// point loses little, and a user who has mistyped the BMC's address gets the error soon.
     fn retry_timeout(&self, view: NodeView<'_>) -> Duration {
         view.default_retry_timeout()
+    }
+
+    /// Whether a BMC that is known to start its machine slowly gets more time for that.
+    fn allows_slow_start(&self) -> bool {
+        true
     }
 
     /// Returns the age of the lock at which all retries end, even in the middle of an attempt.
@@ -371,9 +377,17 @@ impl<'a> NodeView<'a> {
         self.announced().and_then(|write| write.command.leads_to()) == Some(PowerReading::On)
     }
 
+    /// Whether provision work has got a machine that earlier work has booted.
+    fn continues_boot(&self) -> bool {
+        let was_started =
+            |ramdisk: Ramdisk| ramdisk.url.is_some() || ramdisk.early_mode().is_some();
+        self.node.has_provision_lock()
+            && (self.node.unfinished.ramdisk || Ramdisk::of(self.node).is_some_and(was_started))
+    }
+
     /// Returns the default of [`WorkKind::retry_timeout`].
     fn default_retry_timeout(&self) -> Duration {
-        if self.announced().is_some() {
+        if self.announced().is_some() || self.continues_boot() {
             BMC_OUTAGE_MAX
         } else {
             self.context.settings.change_timeout
@@ -429,7 +443,7 @@ pub(super) enum Action {
     ShutDown(Duration),
     /// The wait of `ShutDown`. The work continues after this time, even if the machine still runs.
     AwaitShutdown(Duration),
-    /// Wait for the first heartbeat of the deploy agent, for at most this time.
+    /// Wait for the first heartbeat of the deploy agent, until this time after the machine's start.
     AwaitAgent(Duration),
     /// Read the power state, and run the matching branch before the remaining actions.
     IfPower { on: Vec<Action>, off: Vec<Action> },

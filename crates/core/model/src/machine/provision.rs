@@ -116,19 +116,28 @@ pub struct ProvisionError {
     pub text: Box<str>,
     /// Whether a retry would fail the same way.
     pub is_final: bool,
+    /// Whether the deploy agent of this boot is not at its address.
+    pub is_agent_gone: bool,
 }
 
 impl ProvisionError {
+    /// Creates a failure of anything but a vanished agent.
+    pub fn new(text: impl Into<Box<str>>, is_final: bool) -> Self {
+        Self {
+            text: text.into(),
+            is_final,
+            is_agent_gone: false,
+        }
+    }
+
     /// Creates a transient failure: a retry may succeed.
     pub fn transient(text: impl Into<Box<str>>) -> Self {
-        let (text, is_final) = (text.into(), false);
-        Self { text, is_final }
+        Self::new(text, false)
     }
 
     /// Creates a permanent failure: a retry would fail the same way.
     pub fn permanent(text: impl Into<Box<str>>) -> Self {
-        let (text, is_final) = (text.into(), true);
-        Self { text, is_final }
+        Self::new(text, true)
     }
 }
 

@@ -6,6 +6,7 @@ use baton_model::disks::AgentErasure;
 use baton_model::machine::{
     AgentCall, AgentSteps, BootDevice, Flow, Inventory, Network, ProvisionCall, ProvisionError,
 };
+use baton_model::node::intent::EarlyBoot;
 use baton_model::node::ramdisk::{Heartbeat, Ramdisk};
 use baton_model::object::ObjectCommand;
 use baton_model::port::provision::{Preparation, PreparationStage};
@@ -120,9 +121,8 @@ impl Agent {
             ProvisionCall::Agent(AgentCall::FinishDisk) => self.finished += 1,
             ProvisionCall::Agent(AgentCall::Rescue) => self.rescued += 1,
             ProvisionCall::Connect(_) if now < self.neutron_down_until => {
-                let text = "Neutron: connection refused".into();
-                let is_final = false;
-                return Err(CallError::Provision(ProvisionError { text, is_final }));
+                let error = ProvisionError::transient("Neutron: connection refused");
+                return Err(CallError::Provision(error));
             }
             ProvisionCall::Connect(network) => self.connected.push(*network),
             ProvisionCall::PrepareRamdisk
@@ -185,9 +185,8 @@ impl Agent {
                     return Ok(CallResponse::Running("writing".into()));
                 }
                 if self.fails.is_some_and(|fails| name.contains(fails)) {
-                    let text = "the disk is broken".into();
-                    let is_final = true;
-                    return Err(CallError::Provision(ProvisionError { text, is_final }));
+                    let error = ProvisionError::permanent("the disk is broken");
+                    return Err(CallError::Provision(error));
                 }
                 if name == "deploy.erase_devices" && !self.disks.is_empty() {
                     let names = self.disks.iter().filter_map(|disk| disk["name"].as_str());
@@ -431,6 +430,41 @@ fn a_boot_that_takes_longer_than_usual_is_tried_again_soon() {
     assert_eq!(world.state(), ProvisionState::WaitCallBack);
     world.advance(Duration::from_secs(200));
     assert_eq!(world.state(), ProvisionState::DeployFailed);
+}
+
+/// Returns a machine that has booted early for `seconds`, and whose agent has not called.
+fn booting_early(seconds: u64) -> World {
+    let mut world = World::deployable(|node| node.interfaces.network = "noop".into());
+    world.request(1, NodeRequest::EarlyBoot(EarlyBoot::Start));
+    world.advance(Duration::from_secs(seconds));
+    assert!(Ramdisk::is_early(world.record()));
+    world
+}
+
+#[test]
+fn the_time_limit_of_an_early_boot_counts_from_its_start() {
+    let mut world = booting_early(100);
+    world.usual_boot = Some(Duration::from_secs(100));
+    world.verb(Verb::Deploy, json!({})).expect("accepted");
+    let starts = |world: &World| world.commands.iter().filter(|sent| **sent == ON).count();
+    world.advance(Duration::from_secs(50));
+    assert_eq!(starts(&world), 1);
+    world.advance(Duration::from_secs(30));
+    assert_eq!(starts(&world), 2);
+}
+
+#[test]
+fn the_learned_boot_time_is_that_of_the_whole_boot() {
+    let mut world = booting_early(200);
+    world.verb(Verb::Deploy, json!({})).expect("accepted");
+    world.advance(Duration::from_secs(10));
+    world.send_heartbeat();
+    let times = world.log_events.iter().filter_map(|event| match event {
+        LogEvent::Booted { took } => Some(took.as_secs()),
+        _ => None,
+    });
+    let times = Vec::from_iter(times);
+    assert!(matches!(times[..], [200..=210]), "{times:?}");
 }
 
 #[test]

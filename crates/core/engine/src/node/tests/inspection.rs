@@ -449,13 +449,13 @@ fn a_bmc_that_knows_one_card_and_no_address_deletes_no_port() {
 }
 
 #[test]
-fn a_second_boot_serves_any_machine_only_after_a_refusal_and_begins_soon() {
+fn a_second_boot_serves_any_machine_only_after_a_refusal_and_is_no_sooner() {
     use baton_model::node::ramdisk::Ramdisk;
     use baton_model::timeline::Entry;
     use baton_model::timeline::EntryKind::{ExpectedMachine, UnexpectedMachine};
     for (reports, usual_s, restart_s, serves_any) in [
         (&[][..], None, 900, false),
-        (&[UnexpectedMachine], None, 70, true),
+        (&[UnexpectedMachine], None, 900, true),
         (&[UnexpectedMachine], Some(200), 260, true),
         (&[UnexpectedMachine, ExpectedMachine], None, 900, false),
         (&[ExpectedMachine, UnexpectedMachine], None, 900, false),
@@ -483,20 +483,6 @@ fn a_second_boot_serves_any_machine_only_after_a_refusal_and_begins_soon() {
         world.advance(Duration::from_secs(5));
         assert_eq!(world.state(), ProvisionState::Manageable, "{reports:?}");
     }
-}
-
-#[test]
-fn a_second_boot_follows_a_refusal_also_without_a_timeout() {
-    use baton_model::timeline::{Entry, EntryKind};
-    let mut world = World::with_agent(|_| {});
-    (world.usual_boot, world.settings.waits.inspect) = (Some(Duration::from_secs(200)), None);
-    world.inspect();
-    world.advance(Duration::from_secs(10));
-    let refusal = Entry::new(EntryKind::UnexpectedMachine, "a", "b");
-    world.request(8, NodeRequest::Observed(refusal));
-    world.advance(Duration::from_secs(280));
-    let ramdisk = baton_model::node::ramdisk::Ramdisk::of(world.record()).expect("a boot");
-    assert!(ramdisk.serves_any_machine());
 }
 
 #[test]

@@ -5,7 +5,7 @@ use super::send::{START, START_SHOWS_WITHIN};
 use super::stall::has_passed_in_stall;
 use super::{RETRY_AFTER, Transition, Work, WorkContext, WorkState};
 use crate::interface::CallError;
-use crate::work::{Action, ActionResponse};
+use crate::work::{Action, ActionResponse, Next, agent};
 use baton_model::env::Mono;
 use baton_model::ids::Ticket;
 use baton_model::machine::{
@@ -261,11 +261,21 @@ impl Work {
                 self.close_after_final_read(result.ok(), changes, ctx)
             }
             WorkState::Calling {
+                call,
                 retries_errors,
                 poll,
                 ..
             } => match result {
                 Ok(response) => self.evaluate_response(response, ctx),
+                // Nothing is written yet, so the work goes on as if it had found no agent.
+                Err(CallError::Provision(error))
+                    if error.is_agent_gone && !self.has_heard_agent && is_first_request(call) =>
+                {
+                    self.warn(format!(
+                        "The machine boots again, because its deploy agent is gone: {error}"
+                    ));
+                    self.apply_next(Next::Save(agent::revoke(ctx.view(self.taken_over))), ctx)
+                }
                 Err(CallError::Postponed(_)) => {
                     poll.next = PollNext::At(now + RETRY_AFTER);
                     Transition::Wait
@@ -319,6 +329,10 @@ impl Work {
             Ok(CallResponse::Power(read)) => Some(read.power),
             _ => None,
         };
+        let starts_slowly = matches!(&result, Ok(CallResponse::Power(read)) if read.starts_slowly);
+        if state == PowerState::On && starts_slowly {
+            self.extend_start(&mut poll, ctx);
+        }
         // A machine that was not off all the time may have started and stopped by itself.
         let is_off = matches!(reading, Some(PowerReading::Off | PowerReading::PoweringOff));
         self.is_rebooting &= state == PowerState::Off || is_off || reading.is_none();
@@ -336,6 +350,7 @@ impl Work {
         }
         match result {
             Ok(_) if reading.is_some_and(|reading| state.is_reached(reading)) => {
+                ctx.contact.started_at = (state == PowerState::On).then_some(now);
                 return self.advance(ctx);
             }
             // A BMC can fail briefly while its machine changes state, so only an error that needs
@@ -370,6 +385,22 @@ impl Work {
             last: reading,
         };
         Transition::Wait
+    }
+
+    /// Gives a start 2.5 times the usual timeout: the 150 s that Ironic allows an iLO 7, which first
+    /// checks the firmware (its bug 2191068).
+    fn extend_start(&mut self, poll: &mut Poll, ctx: &WorkContext<'_>) {
+        let is_allowed = self
+            .kind
+            .as_ref()
+            .is_some_and(|kind| kind.allows_slow_start());
+        if is_allowed && !self.has_extended_start {
+            let more = ctx.context.settings.change_timeout * 3 / 2;
+            poll.limit += more;
+            poll.deadline = poll.deadline + more;
+            self.deadline = self.deadline + more;
+            self.has_extended_start = true;
+        }
     }
 
     /// Sends a power command again, and goes on waiting for `state`.
@@ -515,6 +546,16 @@ impl Work {
         }
         Transition::Wait
     }
+}
+
+/// Whether the call is the first that a work makes to an agent. It changes nothing.
+const fn is_first_request(call: &Call) -> bool {
+    matches!(
+        call,
+        Call::Provision(ProvisionCall::Agent(
+            AgentCall::ListSteps(_) | AgentCall::ReadInventory
+        ))
+    )
 }
 
 const fn needs_operator(error: &CallError) -> bool {

@@ -109,8 +109,6 @@ pub(crate) enum WorkEvent {
     PollNow,
     /// A hard power-off waits for the lock, so the wait for a shutdown ends now.
     PowerOffQueued,
-    /// The wait for the first heartbeat ends now, before its timeout.
-    BootOverdue,
     /// The preparation or the download of the image has advanced.
     ImageProgress,
     /// The work only waits, and has to give up its lock for this reason.
@@ -169,7 +167,6 @@ enum WorkState {
     /// Waiting for the first heartbeat of the deploy agent. `usual` is the longest recent boot time
     /// of similar machines.
     AwaitingAgent {
-        since: Mono,
         deadline: Mono,
         usual: Option<Duration>,
     },
@@ -219,6 +216,10 @@ pub(crate) struct Work {
     /// When the last command, a power-off, is sent again if the machine must stop and still runs.
     repeat_stop_at: Option<Mono>,
     has_repeated_stop: bool,
+    /// Whether the wait for the last start was extended for a slow BMC.
+    has_extended_start: bool,
+    /// Whether an agent has sent its first heartbeat to this work.
+    has_heard_agent: bool,
     stall: Stall,
     /// Set while the current action is retried after a transient error.
     retry: Option<RetryWindow>,
@@ -303,6 +304,8 @@ impl Work {
             repeat_start_at: None,
             repeat_stop_at: None,
             has_repeated_stop: false,
+            has_extended_start: false,
+            has_heard_agent: false,
             stall: Stall::default(),
             retry: None,
             last_response: None,
@@ -340,10 +343,7 @@ impl Work {
             WorkEvent::Relatives(Err(reason)) => self.fail(&reason, false, ctx),
             WorkEvent::Saved => self.on_saved(ctx),
             WorkEvent::AgentHeartbeat(mut changes) => {
-                if let WorkState::AwaitingAgent { since, .. } = self.state {
-                    let took = ctx.now().since(since);
-                    ctx.log(LogEvent::Booted { took });
-                }
+                self.has_heard_agent = true;
                 if ctx.node.provision_state.is_waiting() {
                     changes.push(by(Verb::Resume));
                 }
@@ -359,12 +359,6 @@ impl Work {
                 } = &mut self.state
                 {
                     poll.extend(ctx.now());
-                }
-                Transition::Wait
-            }
-            WorkEvent::BootOverdue => {
-                if let WorkState::AwaitingAgent { deadline, .. } = &mut self.state {
-                    *deadline = ctx.now();
                 }
                 Transition::Wait
             }
@@ -794,8 +788,7 @@ impl Work {
             Some(Action::Settle(span)) if span.is_zero() => return self.advance(ctx),
             Some(Action::AwaitAgent(span)) => {
                 self.state = WorkState::AwaitingAgent {
-                    since: now,
-                    deadline: now + span,
+                    deadline: ctx.contact.started_at.unwrap_or(now) + span,
                     usual: ctx.context.usual_boot,
                 };
             }

@@ -199,6 +199,9 @@ impl Work {
         ctx.contact.invalidate();
         if matches!(pending.command, BmcCommand::Power(_)) {
             let has_new_token = ctx.node.has_provision_lock() || early_boot::has_lock(ctx.node);
+            ctx.contact.started_at = None;
+            // An optional start repeats one whose wait goes on.
+            self.has_extended_start &= pending.is_optional;
             ctx.contact.switched_at = (!has_new_token).then(|| ctx.now());
         }
         self.is_rebooting |= begins_reboot;

@@ -8,7 +8,6 @@ use baton_model::disks::{
     self, AgentErasure, CREATE_RAID, DELETE_RAID, Disk, ERASE_STEP, ErasureRecord,
 };
 use baton_model::json::Json;
-use baton_model::level::Feature;
 use baton_model::machine::{AgentSteps, Flow};
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
@@ -141,11 +140,10 @@ pub(in crate::work) fn with_raid_steps(
     let is_forced = node.owes_strict_erasure()
         || node.holders().handover.is_some() && disks::has_data_beside_array(&inventory)
         || steps.iter().any(is_added);
-    let is_harmless = Feature::RaidMembers.is_in(view.context.level)
-        && !steps
-            .iter()
-            .chain(&rest[..erase])
-            .any(|step| deletes_in_agent(node, step))
+    let is_harmless = !steps
+        .iter()
+        .chain(&rest[..erase])
+        .any(|step| deletes_in_agent(node, step))
         && (create.is_some() && inventory["disks"].is_array() || !needs_arrays(node, &inventory));
     if may_delete(node, found) && (is_forced || is_harmless) {
         rest.splice(erase + 1..erase + 1, create);
@@ -172,11 +170,8 @@ pub(in crate::work) fn ends_with_running_step(node: &NodeRecord) -> bool {
 
 /// Returns the changes that store the `found` disks of an `inventory`. A replacement is known by
 /// being new, so `raid_config` has to name it from now on.
-fn know(view: NodeView<'_>, mut found: Box<[Disk]>, inventory: &Value) -> Vec<NodeChange> {
+fn know(view: NodeView<'_>, found: Box<[Disk]>, inventory: &Value) -> Vec<NodeChange> {
     let node = view.node;
-    if !Feature::DiskPlans.is_in(view.context.level) {
-        found = found.into_iter().map(Disk::without_wwn_and_slot).collect();
-    }
     if *found == *node.known_disks() {
         return Vec::new();
     }

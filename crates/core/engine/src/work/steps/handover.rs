@@ -5,7 +5,6 @@ use baton_model::command::NodeChange;
 use baton_model::disks::{CleaningSteps, ERASE_PRIORITY, ERASE_STEP, Handover};
 use baton_model::disks::{Occasion, Target, Work};
 use baton_model::hardware::Provided;
-use baton_model::level::Feature;
 use baton_model::machine::{AgentSteps, Flow};
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::record::NodeRecord;
@@ -83,9 +82,7 @@ pub(in crate::work) fn due(
     found: &AgentSteps,
 ) -> Result<Option<Handover>, String> {
     let (node, provided) = (view.node, provided(view.context.settings, view.node));
-    let may_begin = Feature::Holders.is_in(view.context.level)
-        && provided.separates(node)
-        && !node.is_protected_by(ProtectionKind::Erasure);
+    let may_begin = provided.separates(node) && !node.is_protected_by(ProtectionKind::Erasure);
     if !may_begin {
         return Ok(None);
     }

@@ -7,7 +7,6 @@ use crate::kind::{Kind, Next, Step, View};
 use crate::places::Pace;
 use crate::retry::Retries;
 use crate::runner::{Origin, Runner};
-use baton_model::level::Feature;
 use baton_model::node::early_boot;
 use baton_model::node::intent::EarlyBoot;
 use baton_model::node::ramdisk::Ramdisk;
@@ -69,10 +68,16 @@ pub(crate) async fn run(
     let is_waiting = |position: &usize| pace.stage(*position) == Stage::Waiting;
     // A former driver of a rollout can have booted some.
     let mut booted = Vec::from_iter((0..machines.len()).filter(|at| is(*at, &has_booted_early)));
-    let has_feature = runner.backend.state().read().has(Feature::EarlyBoots);
-    let mut rest = 0..if has_feature { machines.len() } else { 0 };
-    // That is `max_concurrent_deploy`, of which a wave takes four fifths.
-    let waiting_max = pace.widened() + pace.widened() / 4;
+    let mut rest = 0..if pace.widened() > 0 {
+        machines.len()
+    } else {
+        0
+    };
+    // A wave takes four fifths of its limit, but is never narrower than its beginning.
+    let early_max = runner
+        .backend
+        .deployments_max()
+        .min(pace.widened() + pace.widened() / 4);
     let mut ticks = interval(START_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -98,8 +103,12 @@ pub(crate) async fn run(
             early_boot::is_possible(node, provided)
                 && runner.backend.state().read().possible_stop(node).is_none()
         };
+        // A machine that has its turn can still wait for a place among the site's deployments.
+        let early = booted
+            .iter()
+            .filter(|at| is_waiting(at) || is(**at, &has_booted_early));
         if is_running
-            && booted.iter().filter(|at| is_waiting(at)).count() < waiting_max
+            && early.count() < early_max
             && let Some(position) = rest.find(|at| is_waiting(at) && is(*at, &can_boot))
         {
             drop(runner.run(machines[position], &Start(deploy)).await);
