@@ -128,15 +128,69 @@ fn is_pxe_enabled(port: &Object) -> bool {
     member(port.json().text(), "pxe_enabled") != Some("false")
 }
 
+/// Whether the agent reports the interface as an InfiniBand card. Only those have a client id.
+fn is_infiniband(interface: &Value) -> bool {
+    interface["client_id"]
+        .as_str()
+        .is_some_and(|id| !id.is_empty())
+}
+
+fn interface_with<'a>(inventory: &'a Value, mac: &str) -> Option<&'a Value> {
+    interfaces(inventory).find(|interface| mac_of(interface).as_deref() == Some(mac))
+}
+
+/// Returns the MAC addresses of the ports among which baton chooses the first one, in that order:
+/// the Ethernet ports that may boot from the network, or else all Ethernet ports.
+fn first_ports(state: &ClusterState, node: &NodeRecord, inventory: &Value) -> Vec<String> {
+    let mut all = ports(state, node.id);
+    all.retain(|(mac, _)| !interface_with(inventory, mac).is_some_and(is_infiniband));
+    if all.iter().any(|(_, port)| is_pxe_enabled(port)) {
+        all.retain(|(_, port)| is_pxe_enabled(port));
+    }
+    let mut macs = Vec::from_iter(all.into_iter().map(|(mac, _)| mac));
+    macs.sort();
+    macs
+}
+
+fn has_address_in(interface: &Value, subnet: &str) -> bool {
+    addresses(interface).any(|ip| is_in(&ip.to_string(), subnet) == Ok(true))
+}
+
+/// Returns the port that [`for_system`] will probably give a static address in `subnet`, if only
+/// the order of the MAC addresses speaks for it.
+#[must_use]
+pub fn guessed(
+    state: &ClusterState,
+    node: &NodeRecord,
+    inventory: &Value,
+    subnet: &str,
+) -> Option<String> {
+    let lacks_link = |mac: &String| {
+        interface_with(inventory, mac).is_some_and(|seen| seen["has_carrier"] == false)
+    };
+    let is_decided = named(state, node).is_some()
+        || interfaces(inventory).any(|seen| !is_infiniband(seen) && has_address_in(seen, subnet));
+    let macs = first_ports(state, node, inventory);
+    let (first, others) = macs.split_first()?;
+    (!is_decided && !lacks_link(first) && !others.iter().all(lacks_link)).then(|| first.clone())
+}
+
 /// Returns the port that most likely reaches the network, by the records and an `inventory`.
 #[must_use]
 pub fn likely(state: &ClusterState, node: &NodeRecord, inventory: &Value) -> Option<String> {
     let booted = booted_from(inventory);
     let rank = |(mac, port): &(String, &Arc<Object>)| {
-        let seen = interfaces(inventory).find(|one| mac_of(one).as_ref() == Some(mac));
+        let seen = interface_with(inventory, mac);
         let has_link = seen.is_some_and(|one| one["has_carrier"] == true);
         let has_booted = booted.as_ref() == Some(mac);
-        (!is_pxe_enabled(port), !has_booted, !has_link, mac.clone())
+        let is_unfit = seen.is_some_and(is_infiniband) && !has_booted;
+        (
+            is_unfit,
+            !is_pxe_enabled(port),
+            !has_booted,
+            !has_link,
+            mac.clone(),
+        )
     };
     let ports = ports(state, node.id).into_iter();
     ports.min_by_key(rank).map(|(mac, _)| mac)
@@ -160,7 +214,8 @@ fn addresses(interface: &Value) -> impl Iterator<Item = IpAddr> {
 /// Chooses the port for the installed system. `inventory` is that of the agent at `url`, or null.
 ///
 /// Unless the operator has named one, it is the port from which the agent calls. The exception is
-/// a machine whose first port is in another network: its system has always got that port.
+/// a machine whose first port is in another network: its system has always got that port. An
+/// InfiniBand card is chosen only if the agent calls from it.
 #[must_use]
 pub fn for_system(
     state: &ClusterState,
@@ -169,6 +224,7 @@ pub fn for_system(
     url: &str,
 ) -> Option<SystemPort> {
     let usable = || interfaces(inventory).filter(|one| !is_host_interface(one));
+    let ethernet = || usable().filter(|interface| !is_infiniband(interface));
     let with_mac = |mac: &str| usable().find(|one| mac_of(one).as_deref() == Some(mac));
     let calling = || {
         let own = Url::split(url).host_and_port().0.parse().ok();
@@ -178,18 +234,16 @@ pub fn for_system(
     let extra = extra(node);
     let found = || match extra["static_address"]["address"].as_str() {
         Some(subnet) => {
-            let is_inside = |ip: IpAddr| is_in(&ip.to_string(), subnet) == Ok(true);
-            let mut all = calling().into_iter().chain(usable());
-            let in_subnet = all.find(|one| addresses(one).any(is_inside));
-            let ports = ports(state, node.id).into_iter();
-            let first = ports.map(|(mac, port)| (!is_pxe_enabled(port), mac)).min();
-            let first = first.and_then(|(_, mac)| with_mac(&mac));
+            let mut all = calling().into_iter().chain(ethernet());
+            let in_subnet = all.find(|interface| has_address_in(interface, subnet));
+            let first = first_ports(state, node, inventory).into_iter().next();
+            let first = first.and_then(|mac| with_mac(&mac));
             let first = first.filter(|one| one["has_carrier"] == true);
             in_subnet.or(first).or_else(calling)
         }
         None if extra[NAMED_MAC] == NO_PORT => None,
         None => {
-            let first = usable().min_by_key(|one| one["name"].as_str());
+            let first = ethernet().min_by_key(|one| one["name"].as_str());
             let first = first.filter(|one| addresses(one).next().is_some());
             first.or_else(calling)
         }
@@ -255,5 +309,25 @@ mod tests {
     fn a_network_without_ipv4_gets_ipv6() {
         let port = chosen(&json!({}), None, ("ipv6_address", "2001:db8::7")).unwrap();
         assert!(port.has_ipv6 && !port.has_ipv4 && port.mac.ends_with("03"));
+    }
+
+    #[test]
+    fn an_infiniband_card_is_chosen_only_if_the_agent_calls_from_it() {
+        let fixed = json!({"static_address": {"address": "198.51.100.9/24"}});
+        let inventory = json!({"interfaces": [
+            {"name": "ibp1s0", "mac_address": "00:00:5e:00:53:01", "client_id": "ff:00", "has_carrier": true, "ipv4_address": "198.51.100.7"},
+            {"name": "p1", "mac_address": "00:00:5e:00:53:02", "has_carrier": true, "ipv4_address": "192.0.2.7"},
+        ]});
+        for extra in [json!({}), fixed] {
+            let mut node = NodeRecord::new(NodeId::default(), "ipmi".into(), WallMs(0));
+            node.kept.update(Kept::field("extra", &extra));
+            for (url, last) in [
+                ("https://192.0.2.7:9999", "02"),
+                ("https://198.51.100.7:9999", "01"),
+            ] {
+                let port = for_system(&ClusterState::default(), &node, &inventory, url).unwrap();
+                assert!(port.mac.ends_with(last), "{extra} {url}");
+            }
+        }
     }
 }

@@ -52,7 +52,10 @@ impl Network {
         } else {
             "ipv4_dhcp"
         };
-        let network = Self::read(node, &macs, port, links.map(|links| (links, dhcp)))?;
+        let mut network = Self::read(node, &macs, port, links.map(|links| (links, dhcp)))?;
+        if let Self::Static(address) = &mut network {
+            address.guessed_mac = nic::guessed(state, node, inventory, &address.cidr.to_string());
+        }
         Ok(network.completed(inventory))
     }
 
@@ -170,6 +173,15 @@ impl Network {
         };
         let (base, vlan) = base_of(&data, network);
         let port = match (self, base["ethernet_mac_address"].as_str()) {
+            (
+                Self::Static(Address {
+                    guessed_mac: Some(mac),
+                    ..
+                }),
+                _,
+            ) => {
+                format!("{mac}, a guess; choose one in extra/{NAMED_MAC}")
+            }
             (Self::Static(_), _) => chosen(),
             _ if base["type"] == "bond" => "the bond".to_owned(),
             (_, Some(mac)) if is_mac(mac) => mac.to_ascii_lowercase(),
@@ -187,12 +199,12 @@ impl Network {
     }
 }
 
-fn networks(data: &Value) -> &[Value] {
+pub(super) fn networks(data: &Value) -> &[Value] {
     data["networks"].as_array().map_or(&[], Vec::as_slice)
 }
 
 /// Returns the address of a static network, with the length of its prefix.
-fn address_of(network: &Value) -> Option<(IpAddr, Option<u32>)> {
+pub(super) fn address_of(network: &Value) -> Option<(IpAddr, Option<u32>)> {
     let mut parts = network["ip_address"].as_str()?.split('/');
     let ip = parts.next()?.parse().ok()?;
     let of_mask = || match network["netmask"].as_str()?.parse().ok()? {
@@ -252,6 +264,8 @@ pub(super) struct Address {
     nameservers: Vec<IpAddr>,
     /// Unless the operator has named it, the conductor replaces it when the agent runs.
     pub(super) mac: String,
+    /// The port that the conductor will probably choose, only because its MAC address is the lowest.
+    guessed_mac: Option<String>,
     vlan: Option<u16>,
 }
 
@@ -284,6 +298,7 @@ impl Address {
             gateway: given.gateway,
             nameservers: given.nameservers,
             mac: mac.or(port).unwrap_or_default(),
+            guessed_mac: None,
             vlan: given.vlan,
         })
     }
@@ -364,8 +379,15 @@ impl Address {
     pub(super) fn for_networkd(&self) -> Vec<(&'static str, String)> {
         let card = format!("[Match]\nMACAddress={}\nType=ether\n[Network]\n", self.mac);
         let mut addresses = format!("Address={}\n", self.cidr);
-        addresses.extend(self.gateway.map(|to| format!("Gateway={to}\n")));
         addresses.extend(self.nameservers.iter().map(|ip| format!("DNS={ip}\n")));
+        addresses.extend(self.gateway.map(|gateway| {
+            if self.cidr.contains(&gateway) {
+                format!("Gateway={gateway}\n")
+            } else {
+                // Without this, networkd drops the route, as for a /32.
+                format!("[Route]\nGateway={gateway}\nGatewayOnLink=yes\n")
+            }
+        }));
         let Some(id) = self.vlan else {
             return vec![("10-baton.network", card + &addresses)];
         };

@@ -2,14 +2,19 @@
 
 use super::finding::Finding;
 use super::links::{self, link};
-use super::network::{Address, Network, network_data};
+use super::network::{Network, address_of, network_data, networks};
 use super::port_group;
 use baton_model::nic::{self, NAMED_MAC, NO_PORT};
 use baton_model::node::record::NodeRecord;
 use baton_model::rollout::Deployment;
 use baton_model::state::ClusterState;
+use ipnet::IpNet;
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
+
+/// The MTU of a link for which the network data names none.
+const DEFAULT_MTU: u64 = 1500;
 
 pub(super) fn findings(
     state: &ClusterState,
@@ -29,7 +34,7 @@ pub(super) fn findings(
     let is_read = has_data && !wanted.has_ignition;
     let exceeds_base = |vlan: &Value| {
         let base = link(&data, |one| one["id"] == vlan["vlan_link"]);
-        let base_mtu = base.and_then(|base| base["mtu"].as_u64());
+        let base_mtu = base.map(|base| base["mtu"].as_u64().unwrap_or(DEFAULT_MTU));
         base_mtu.is_some_and(|mtu| vlan["mtu"].as_u64() > Some(mtu))
     };
     let is_loopback = |service: &Value| {
@@ -74,35 +79,80 @@ pub(super) fn findings(
     let doubts = doubts
         .into_iter()
         .filter_map(|(holds, text)| holds.then_some(text));
-    let doubts = doubts.chain(network.address().and_then(doubt_of_address));
+    let has_addresses = is_read || network.address().is_some();
+    let doubts = doubts.chain(
+        doubts_of_addresses(&data)
+            .into_iter()
+            .filter(|_| has_addresses),
+    );
     let doubts = doubts.chain(without_address(&data).filter(|_| is_read));
     let doubts = doubts.chain(links::doubts(&data, inventory).filter(|_| is_read));
     doubts.map(Finding::doubt).collect()
 }
 
-fn doubt_of_address(address: &Address) -> Option<&'static str> {
-    let cidr = address.cidr;
-    let (ip, prefix) = (cidr.addr(), cidr.prefix_len());
-    if ip.is_ipv4() && prefix < 31 && [cidr.network(), cidr.broadcast()].contains(&ip) {
-        return Some(
-            "the static address is the first or last of its subnet, which no host may have",
-        );
-    }
-    let is_on_link = |gateway: IpAddr| match gateway {
-        IpAddr::V4(v4) if v4.is_link_local() || prefix == 32 => true,
-        IpAddr::V6(v6) if v6.is_unicast_link_local() || prefix == 128 => true,
-        _ => cidr.contains(&gateway),
+/// Returns the address of a static network with its subnet.
+fn cidr_of(network: &Value) -> Option<IpNet> {
+    let (ip, prefix) = address_of(network)?;
+    IpNet::new(ip, prefix?.try_into().ok()?).ok()
+}
+
+/// Returns the gateways of a network's routes. A route on the link itself has none.
+fn gateways(network: &Value) -> impl Iterator<Item = IpAddr> {
+    let routes = network["routes"].as_array().into_iter().flatten();
+    let named = routes
+        .chain([network])
+        .filter_map(|route| route["gateway"].as_str()?.parse().ok());
+    named.filter(|gateway: &IpAddr| !gateway.is_unspecified())
+}
+
+/// Whether the link of `network` can reach the gateway without another router. A dynamic address
+/// can be in any subnet, and an address that is alone in its subnet gets a route to its gateway.
+fn reaches(data: &Value, network: &Value, gateway: IpAddr) -> bool {
+    let is_link_local = match gateway {
+        IpAddr::V4(v4) => v4.is_link_local(),
+        IpAddr::V6(v6) => v6.is_unicast_link_local(),
     };
-    match address.gateway {
-        None => {
-            Some("the static address has no gateway, so the system reaches only its own subnet")
+    let family = if gateway.is_ipv4() { "ipv4" } else { "ipv6" };
+    let may_reach = |other: &Value| {
+        let has_family = other["type"]
+            .as_str()
+            .is_some_and(|kind| kind.starts_with(family));
+        let is_inside =
+            |cidr: IpNet| cidr.prefix_len() == cidr.max_prefix_len() || cidr.contains(&gateway);
+        other["link"] == network["link"] && has_family && cidr_of(other).is_none_or(is_inside)
+    };
+    is_link_local || networks(data).iter().any(may_reach)
+}
+
+/// Checks the static addresses in the finished `network_data.json`, whichever field they are from.
+fn doubts_of_addresses(data: &Value) -> BTreeSet<&'static str> {
+    let mut doubts = BTreeSet::new();
+    let all = networks(data);
+    for (network, cidr) in all
+        .iter()
+        .filter_map(|network| Some((network, cidr_of(network)?)))
+    {
+        let ip = cidr.addr();
+        if ip.is_ipv4()
+            && cidr.prefix_len() < 31
+            && [cidr.network(), cidr.broadcast()].contains(&ip)
+        {
+            doubts.insert(
+                "the static address is the first or last of its subnet, which no host may have",
+            );
+        } else if gateways(network).any(|gateway| gateway == ip) {
+            doubts.insert("the static address is that of its gateway");
+        } else if gateways(network).any(|gateway| !reaches(data, network, gateway)) {
+            doubts.insert("the gateway is outside the subnet of the static address");
         }
-        Some(gateway) if gateway == ip => Some("the static address is that of its gateway"),
-        Some(gateway) if !is_on_link(gateway) => {
-            Some("the gateway is outside the subnet of the static address")
-        }
-        Some(_) => None,
     }
+    let is_isolated =
+        |network: &Value| cidr_of(network).is_some() && gateways(network).next().is_none();
+    if doubts.is_empty() && !all.is_empty() && all.iter().all(is_isolated) {
+        doubts
+            .insert("the static address has no gateway, so the system reaches only its own subnet");
+    }
+    doubts
 }
 
 /// Returns why cloud-init gives the system no address from `data`, if that is so. The image or the

@@ -285,3 +285,49 @@ fn netplan_takes_the_network_of_a_plan_unless_that_has_a_warning() {
         );
     }
 }
+
+/// Returns the port in the preview and the findings for a node with this field and these cards.
+fn preview(field: &str, value: &Value, macs: &[&str]) -> (String, String) {
+    let mut node = node();
+    node.kept.update(Kept::field(field, value));
+    let port = |(id, mac)| object(Kind::Port, Uuid::from_u128(id), &json!({"address": mac}));
+    let (state, plan) = plan(
+        &node,
+        (1..).zip(macs).map(port).collect(),
+        &Deployment::default(),
+    );
+    let (port, _) = plan.network.as_ref().unwrap().describe(&state, &node);
+    (port, format!("{:?}", plan.findings))
+}
+
+#[test]
+fn the_preview_names_a_port_that_only_its_mac_address_speaks_for() {
+    let mut extra = json!({"static_address": {"address": "192.0.2.7/24", "gateway": "192.0.2.1"}});
+    let is_guess = |extra: &Value, macs| preview("extra", extra, macs).0.contains("a guess");
+    assert!(is_guess(&extra, &MACS) && !is_guess(&extra, &MACS[..1]));
+    extra["primary_mac"] = MACS[1].into();
+    assert!(!is_guess(&extra, &MACS));
+}
+
+#[test]
+fn an_address_gets_the_same_checks_in_each_field() {
+    for (ip, gateway, doubt) in [
+        ("192.0.2.7", "198.51.100.1", Some("outside the subnet")),
+        ("192.0.2.7", "192.0.2.7", Some("that of its gateway")),
+        ("192.0.2.255", "192.0.2.1", Some("first or last")),
+        ("192.0.2.7", "192.0.2.1", None),
+    ] {
+        let extra = json!({"static_address": {"address": format!("{ip}/24"), "gateway": gateway}});
+        let route = json!({"network": "0.0.0.0", "netmask": "0.0.0.0", "gateway": gateway});
+        let data = json!({
+            "links": [{"id": "x", "type": "phy", "ethernet_mac_address": MACS[0]}],
+            "networks": [{"id": "n", "link": "x", "type": "ipv4", "ip_address": ip, "netmask": "255.255.255.0", "routes": [route]}],
+        });
+        for (field, value) in [("extra", extra), ("network_data", data)] {
+            let (_, findings) = preview(field, &value, &MACS[..1]);
+            let found = ["outside the subnet", "that of its gateway", "first or last"];
+            let found = found.into_iter().find(|text| findings.contains(text));
+            assert_eq!(found, doubt, "{field}: {findings}");
+        }
+    }
+}
