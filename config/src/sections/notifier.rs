@@ -30,7 +30,8 @@ section! {
     /// in front of baton sends in `X-User-Name`. baton asks Nova who is behind each stop of this
     /// user, so that Nova's periodic comparison stops no machine that should run. Until Nova has
     /// accepted a power event, this user sees the previous power state. Unset: baton asks about
-    /// the stops of the user `nova`, but refuses none for an event that waits.
+    /// the stops of the user `nova` and of the program nova-compute, but refuses none for an event
+    /// that waits.
     compute_user: Option<String> = Nothing, ours;
     /// How long after a start that Nova has not learned of baton refuses a stop by `compute_user`,
     /// if Nova does not say who is behind that stop. Nova compares every 600 s by default.

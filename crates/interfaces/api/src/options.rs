@@ -10,6 +10,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+/// The user as which Nova counts unless `[notifier] compute_user` is set.
+pub(crate) const USUAL_COMPUTE_USER: &str = "nova";
+
 /// How callers are authenticated: `[DEFAULT]auth_strategy`.
 #[derive(Clone, Debug, Default)]
 pub enum Auth {

@@ -9,6 +9,7 @@ use super::query::{Arguments, Query, parse_json};
 use super::route::Table;
 use super::version::{MAX, TooOldResponse, Version, VersionGate};
 use crate::options::ApiOptions;
+use crate::options::USUAL_COMPUTE_USER;
 use axum::extract::{FromRequestParts, MatchedPath, RawPathParams};
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method};
@@ -49,6 +50,8 @@ pub(crate) struct Call {
     pub(crate) user: Option<Box<str>>,
     /// Whether the request comes from Metal3's baremetal-operator.
     pub(crate) is_metal3: bool,
+    /// Whether the caller is the user `nova`, or counts as that user because of its user agent.
+    pub(crate) is_nova: bool,
     /// The caller's permissions.
     pub(crate) access: Access,
     /// Set if the request is part of a fleet operation, and has a precondition.
@@ -84,6 +87,7 @@ impl Call {
             path: String::new(),
             body: Bytes::new(),
             source: None,
+            is_nova: user.as_deref() == Some(USUAL_COMPUTE_USER),
             user,
             is_metal3: false,
             access,
@@ -175,7 +179,15 @@ impl<S: Send + Sync> FromRequestParts<S> for Call {
             Vec::new()
         };
         let user = arrival.identity.user().or_else(|| forwarded_user(parts));
-        let access = access.of_compute(user.as_deref(), &arrival.options);
+        // keystoneauth begins the user agent with the name of the program.
+        let is_nova_compute = has_user_agent(parts, "nova-compute ");
+        let compute_name = if is_nova_compute && arrival.options.compute_user.is_none() {
+            Some(USUAL_COMPUTE_USER)
+        } else {
+            user.as_deref()
+        };
+        let access = access.of_compute(compute_name, &arrival.options);
+        let is_nova = compute_name == Some(USUAL_COMPUTE_USER);
         Ok(Self {
             method: parts.method.clone(),
             version: arrival.version,
@@ -186,7 +198,10 @@ impl<S: Send + Sync> FromRequestParts<S> for Call {
             source: Some(arrival.body),
             guard: None,
             user,
-            is_metal3: is_metal3(parts),
+            // The baremetal-operator keeps the user agent of its client library. So does the
+            // Terraform provider of metal3-community.
+            is_metal3: has_user_agent(parts, "gophercloud/"),
+            is_nova,
             access,
             request_id: arrival.request_id,
             params,
@@ -194,11 +209,9 @@ impl<S: Send + Sync> FromRequestParts<S> for Call {
     }
 }
 
-/// The baremetal-operator keeps the user agent of its client library. So does the Terraform
-/// provider of metal3-community.
-fn is_metal3(parts: &Parts) -> bool {
+fn has_user_agent(parts: &Parts, prefix: &str) -> bool {
     let agent = parts.headers.get("user-agent");
-    agent.is_some_and(|agent| agent.as_bytes().starts_with(b"gophercloud/"))
+    agent.is_some_and(|agent| agent.as_bytes().starts_with(prefix.as_bytes()))
 }
 
 fn check_gate(version: Version, gate: VersionGate) -> Result<(), ApiError> {

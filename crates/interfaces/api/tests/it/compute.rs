@@ -346,6 +346,35 @@ async fn a_stop_by_the_comparison_leaves_a_running_machine_on_and_leads_to_an_ev
 }
 
 #[tokio::test]
+async fn without_compute_user_nova_is_recognised_by_its_user_agent() {
+    for (compute_user, user_agent, is_nova) in [
+        (
+            None,
+            "nova-compute keystoneauth1/5.11.0 python-requests/2.32.3",
+            true,
+        ),
+        (None, "nova-compute-exporter/1.0", false),
+        (None, "openstacksdk/4.6.0 nova-compute ", false),
+        (Some("compute"), "nova-compute keystoneauth1/5.11.0", false),
+    ] {
+        let (world, _) = known_to_nova(compute_user, PowerState::On).await;
+        *world.cluster.stop_author.lock().expect("fine") = Some(Comparison);
+        let headers = [
+            ("x-openstack-ironic-api-version", "1.115"),
+            ("x-user-name", "ironic"),
+            ("user-agent", user_agent),
+        ];
+        let (path, body) = ("/v1/nodes/one/states/power", r#"{"target": "power off"}"#);
+        assert_eq!(
+            world.raw(Method::PUT, path, &headers, body).await.status,
+            202
+        );
+        let stays_on = world.owner.requests.lock().expect("fine").is_empty();
+        assert_eq!(stays_on, is_nova, "{user_agent}");
+    }
+}
+
+#[tokio::test]
 async fn a_stop_by_a_tenant_is_obeyed_although_an_event_waits() {
     let (world, node) = known_to_nova(Some("nova"), PowerState::Off).await;
     world.cluster.act(node, change(PowerState::On));

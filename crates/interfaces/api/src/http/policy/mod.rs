@@ -120,8 +120,8 @@ impl ResourceOwnership {
 enum ComputeUser {
     /// The caller is `[notifier] compute_user`.
     Configured,
-    /// That option is not set, and the caller is named `nova`. Only Nova's own word about a running
-    /// stop changes what baton does for this caller.
+    /// That option is not set, and the caller is `nova` or nova-compute. Only Nova's own word about
+    /// a running stop changes what baton does for this caller.
     Usual,
 }
 
@@ -357,9 +357,8 @@ impl Access {
     ) -> Self {
         let compute = match options.compute_user.as_deref() {
             Some(name) => (user == Some(name)).then_some(ComputeUser::Configured),
-            None => {
-                (user == Some("nova") && options.notifies_compute).then_some(ComputeUser::Usual)
-            }
+            None => (user == Some(crate::options::USUAL_COMPUTE_USER) && options.notifies_compute)
+                .then_some(ComputeUser::Usual),
         };
         Self { compute, ..self }
     }

@@ -17,7 +17,7 @@ use uuid::Uuid;
 pub(super) enum Sender {
     /// It is `[notifier] compute_user`.
     ComputeUser,
-    /// That option is not set, baton sends power events, and the user is `nova`.
+    /// That option is not set, baton sends power events, and it is `nova` or nova-compute.
     UsualName,
     /// It is another service, or another user `nova`. This guess protects held nodes and leaking
     /// machines of a site that has not told baton about Nova.

@@ -104,7 +104,7 @@ pub(crate) async fn change(
 
 /// Returns why the request may come from Nova.
 fn compute_sender(call: &Call, source: Source) -> Option<Sender> {
-    let is_service = call.access.is_service() || call.user.as_deref() == Some("nova");
+    let is_service = call.access.is_service() || call.is_nova;
     match source {
         Source::Emergency | Source::Fence => None,
         _ if call.access.is_compute() => Some(Sender::ComputeUser),
