@@ -7,6 +7,7 @@
 mod agent_disks;
 mod booted_machine;
 mod connect;
+mod dhcp_blocks;
 mod dhcp_hosts;
 mod disk_plan;
 mod document;
@@ -106,6 +107,7 @@ pub struct Services {
 struct Inner {
     records: Arc<Records>,
     client: AgentClient,
+    running_steps: crate::agent::RunningSteps,
     images: Images,
     direct: DirectDownloads,
     boots: BootPreparer,
@@ -277,6 +279,7 @@ impl Deployments {
             completions: Flights::default(),
             nodes,
             lease: OnceLock::new(),
+            running_steps: crate::agent::RunningSteps::default(),
             dhcp_hosts: config.deploy.dhcp_hosts_directory.clone(),
         }))))
     }
@@ -346,11 +349,16 @@ impl Provisioner for Deployments {
 
 impl From<crate::agent::AgentError> for ProvisionError {
     fn from(error: crate::agent::AgentError) -> Self {
-        use crate::agent::AgentErrorKind::{Refused, TokenRefused};
-        let is_final = matches!(error.trouble, TokenRefused | Refused { .. });
+        use crate::agent::AgentErrorKind::{
+            CertificateMismatch, Lost, Refused, TokenRefused, Unreachable,
+        };
         Self {
             text: error.to_string().into(),
-            is_final,
+            is_final: matches!(error.trouble, TokenRefused | Refused { .. }),
+            is_agent_gone: matches!(
+                error.trouble,
+                Unreachable { .. } | Lost { .. } | CertificateMismatch | TokenRefused
+            ),
         }
     }
 }

@@ -33,8 +33,9 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-/// Maximum size of a response.
-const RESPONSE_BYTES_MAX: usize = 16 << 20;
+/// Maximum size of a response. A conductor ends a page only after the record that passes 16 MiB,
+/// and no record is larger than that.
+const RESPONSE_BYTES_MAX: usize = 33 << 20;
 
 /// Timeout of one request: enough for the cluster to elect a new leader.
 const LIMIT: Duration = Duration::from_secs(20);

@@ -63,6 +63,9 @@ pub(super) fn table(status: &wire::Cluster, report: &wire::Members) -> String {
     text + &columns(&rows)
 }
 
+/// A longer cell pads no other row: two such columns fill a wide terminal.
+const COLUMN_CHARS_MAX: usize = 120;
+
 /// Formats rows as aligned columns.
 pub(super) fn columns(rows: &[impl AsRef<[String]>]) -> String {
     let rows = rows.iter().map(AsRef::as_ref);
@@ -70,6 +73,7 @@ pub(super) fn columns(rows: &[impl AsRef<[String]>]) -> String {
         let cells = rows.clone().filter_map(|row| row.get(column));
         cells
             .map(|cell: &String| cell.chars().count())
+            .filter(|chars| *chars <= COLUMN_CHARS_MAX)
             .max()
             .unwrap_or(0)
     };
@@ -132,5 +136,12 @@ ID  HOST      ADDRESS        VERSION  LEVEL  ROLE     SESSION  BEHIND  CONTACT  
 ";
         assert_eq!(table(&cluster, &with_defaults(&status)), expected);
         assert!(table(&cluster, &wire::Members::default()).contains("leader    none"));
+    }
+
+    #[test]
+    fn a_long_cell_is_shown_whole_and_pads_no_other_row() {
+        let long = "x".repeat(70_000);
+        let rows = [[long.clone(), "1".into()], ["short".into(), "2".into()]];
+        assert_eq!(columns(&rows), format!("{long}  1\nshort  2\n"));
     }
 }

@@ -11,11 +11,13 @@ mod error;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
 mod report;
+mod running_steps;
 mod tls;
 
 pub use command::{Command, InstallContainer, NodeDocument, StepSecrets, WriteImage};
 pub use error::{AgentError, AgentErrorKind};
 pub use report::{CommandFailure, CommandReport, CommandState};
+pub use running_steps::RunningSteps;
 
 use crate::net::{self, BodyError, Duplex, Endpoint, HttpResponse, printable};
 use baton_model::causes::with_causes;
@@ -177,6 +179,26 @@ impl AgentClient {
         let commands = commands.ok_or("it has no list `commands`");
         let commands = commands.and_then(|all| all.iter().map(CommandReport::read).collect());
         commands.map_err(|reason| call.error(AgentErrorKind::Garbled(reason.into())))
+    }
+
+    /// Returns the command with this id (`api/app.py`, `api_get_command`).
+    ///
+    /// # Errors
+    /// No usable response arrived, or the agent has no such command.
+    pub async fn command(&self, agent: &Agent, id: &str) -> Result<CommandReport, AgentError> {
+        let token = net::escape(agent.token.expose());
+        let call = AgentRequest {
+            agent,
+            attempted: "state of a command",
+            method: Method::GET,
+            path: format!("/v1/commands/{}?agent_token={token}", net::escape(id)),
+            body: Bytes::new(),
+            repeatable: true,
+            bytes_max: RESPONSE_BYTES_MAX,
+        };
+        let response = self.call(&call).await?;
+        CommandReport::read(&response)
+            .map_err(|reason| call.error(AgentErrorKind::Garbled(reason.into())))
     }
 
     /// Has the agent collect its logs, and also returns logs that take longer than one request.

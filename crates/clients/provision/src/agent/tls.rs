@@ -18,7 +18,7 @@ pub(super) fn config(pem: &str) -> Option<ClientConfig> {
         let mismatch = Error::from(CertificateError::ApplicationVerificationFailure);
         (*shown == pinned).then_some(()).ok_or(mismatch)
     };
-    let config = ClientConfig::builder_with_protocol_versions(&[&version::TLS13])
+    let config = baton_config::tls::client_builder(&[&version::TLS13])
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(CheckedBy(is_pinned)))
         .with_no_client_auth();

@@ -5,7 +5,6 @@ use crate::agent::{Agent, CommandReport};
 use crate::agent_logs;
 use crate::file_calls::INSPECTIONS;
 use baton_model::disks;
-use baton_model::level::Feature;
 use baton_model::machine::{Flow, Inventory};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::name_of;
@@ -52,7 +51,7 @@ impl Inner {
         let has_array = disks::arrays(&inventory).next().is_some();
         let may_pass_disk =
             node.holders().handover.is_some() || !node.holders().unerased.is_empty();
-        if (has_array || may_pass_disk) && self.records.state.read().has(Feature::DiskPlans) {
+        if has_array || may_pass_disk {
             match self.lsblk(agent, commands).await {
                 Ok(lsblk) => disks::add_lsblk(&mut inventory, &lsblk),
                 Err(error) => {

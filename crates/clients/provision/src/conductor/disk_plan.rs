@@ -8,7 +8,6 @@ use crate::file_calls::INSPECTIONS;
 use baton_model::disks::{DiskPlan, RemoteDisk, RemoteDisks, SystemDisk, Target, Work};
 use baton_model::hardware::root_device::choice::Choice;
 use baton_model::json::Json;
-use baton_model::level::Feature;
 use baton_model::machine::{Flow, ProvisionError};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::Progress;
@@ -42,15 +41,12 @@ fn add_plan(document: &mut NodeDocument, plan: DiskPlan<'_>) {
 
 impl Inner {
     /// Returns the remote disks of an agent's `inventory`, and which of them are kept; `None` if
-    /// the stored ones count, or the cluster cannot store them yet.
+    /// the stored ones count.
     pub(super) async fn remote_disks(
         &self,
         node: &NodeRecord,
         inventory: &Json,
     ) -> Option<Box<[RemoteDisk]>> {
-        if !self.records.state.read().has(Feature::DiskPlans) {
-            return None;
-        }
         let inventory = Value::Object(inventory.to_map());
         if inventory["disks"].is_array() && RemoteDisks::of(node, &inventory).is_empty() {
             return Some(Box::default());

@@ -20,7 +20,6 @@ use baton_model::boot_report::{
 use baton_model::hardware::{NetworkInterface, StorageInterface};
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
-use baton_model::level::Feature;
 use baton_model::machine::{FirmwareFile, FirmwareSource, Flow, SystemUuid};
 use baton_model::node::architecture::ARM64;
 use baton_model::node::jobs;
@@ -180,7 +179,7 @@ impl Records {
     /// without ports for which that matters.
     fn admits_unknown(&self, uuid: Option<SystemUuid>) -> bool {
         let state = self.state.read();
-        let nodes = booting_without_ports(&state).map(|node| (node, expected_uuid(&state, node)));
+        let nodes = booting_without_ports(&state).map(|node| (node, expected_uuid(node)));
         let mut nodes = Vec::from_iter(nodes);
         let is_admitted = self.options.discovers
             || nodes
@@ -256,7 +255,7 @@ impl Records {
     }
 }
 
-/// Returns the URL key that grants access to the image and the config drive. It is derived from the
+/// Returns the URL key that grants access to the image. It is derived from the
 /// agent token, so every conductor can compute it.
 fn agent_key(node: &NodeRecord) -> Option<Secret<Box<str>>> {
     let is_deployment = Flow::of(node.provision_state) == Some(Flow::Deploy);
@@ -332,10 +331,6 @@ impl Attempts for Records {
         };
         Served::of(&record).is_some_and(|served| is_same(key, &served.token))
             || has_key(&record, key)
-    }
-
-    fn serves_config_drives(&self) -> bool {
-        !self.state.read().has(Feature::InlineConfigDrives)
     }
 
     fn network_data(&self, node: NodeId) -> Option<NetworkData<'_>> {

@@ -5,15 +5,15 @@
 use super::read_only;
 use super::{Inner, agent, erasure};
 use crate::agent::{
-    Agent, Command, CommandFailure, CommandReport, CommandState, InstallContainer, NodeDocument,
-    StepSecrets, WriteImage,
+    Agent, AgentErrorKind, Command, CommandFailure, CommandReport, CommandState, InstallContainer,
+    NodeDocument, StepSecrets, WriteImage,
 };
 use crate::drive_keeper::RECORD_BYTES_MAX;
 use crate::image::{AgentImage, Image, ImageError, ImageRequest};
-use crate::serve::{Files, Item};
+use crate::serve::{Files, Item, StepDrive};
 use baton_config::sections::CollectLogs;
 use baton_model::authority::authors;
-use baton_model::disks::{ERASE_STEP, Work};
+use baton_model::disks::{ERASE_STEP, Work, has_software_raid};
 use baton_model::hardware::{DeployInterface, PowerDriver};
 use baton_model::json::Json;
 use baton_model::machine::{AgentSteps, BootMode, CallResponse, Flow, Inventory, ProvisionError};
@@ -47,11 +47,6 @@ const DOWNLOAD_ERRORS: [&str; 3] = [
     "ImageDownloadFatalError",
     "CommandExecutionError",
 ];
-
-/// The start of the details in the agent's `DeploymentError` when the agent could not download the
-/// config drive (`partition_utils.py`, `get_configdrive`). Only a step that a conductor of 0.8.0
-/// has begun downloads it.
-const NO_CONFIG_DRIVE: &str = "Can't download the configdrive";
 
 /// Where an agent gets its image.
 pub(super) enum DiskImage {
@@ -122,15 +117,9 @@ fn tries<'a>(
     (succeeded >= number).then_some(tries)
 }
 
-/// Whether a step failed to download its image or config drive, for example because the serving
-/// conductor died.
+/// Whether a step failed to download its image, for example because the serving conductor died.
 fn is_download_failure(name: &str, failure: &CommandFailure) -> bool {
-    let lacks_drive = failure.details.contains(NO_CONFIG_DRIVE);
-    match name {
-        WRITE_IMAGE => lacks_drive || DOWNLOAD_ERRORS.contains(&&*failure.kind),
-        INSTALL_CONTAINER => lacks_drive,
-        _ => false,
-    }
+    name == WRITE_IMAGE && DOWNLOAD_ERRORS.contains(&&*failure.kind)
 }
 
 /// Whether `result` belongs to a step other than `name`. The agent names the step in the result,
@@ -192,14 +181,6 @@ fn boot_mode(node: &NodeRecord) -> BootMode {
         .unwrap_or_else(|| wanted_mode(node))
 }
 
-/// Whether the node's target RAID configuration has a software RAID.
-fn has_software_raid(node: &NodeRecord) -> bool {
-    let raid = node.target_raid_config.to_map();
-    let volumes = raid.get("logical_disks").and_then(Value::as_array);
-    let mut volumes = volumes.into_iter().flatten();
-    volumes.any(|volume| volume["controller"] == "software")
-}
-
 /// Whether the conductor has to choose the network port for `baton deploy`.
 fn needs_port(node: &NodeRecord, flow: Flow) -> bool {
     if flow != Flow::Deploy || node.system.is_some() || !node.has_marked_drive() {
@@ -227,7 +208,7 @@ impl Inner {
         // This comes first, because `StepDecision` expects the list to be the last command. A
         // virtual medium has the token of its node, and cannot boot another machine.
         let needs_check = needs_port || BootMethod::of(node) != Some(BootMethod::Media);
-        let found = self.inventory(node, &agent).await;
+        let found = self.inventory(node, &agent).await?;
         if let Some(found) = found.as_ref().filter(|_| needs_check) {
             self.check_machine(node, found).await?;
         }
@@ -268,13 +249,20 @@ impl Inner {
         Ok(self.client.run(agent, &command).await?.steps(flow))
     }
 
-    async fn inventory(&self, node: &NodeRecord, agent: &Agent) -> Option<Inventory> {
+    /// Returns the agent's inventory, if it sends one. Only an unreachable agent is an error.
+    async fn inventory(
+        &self,
+        node: &NodeRecord,
+        agent: &Agent,
+    ) -> Result<Option<Inventory>, ProvisionError> {
         match self.client.run(agent, &Command::GetHardwareInfo).await {
-            Ok(report) => report.inventory(),
-            // If the agent is unreachable, the request for its steps fails too, and is retried.
+            Ok(report) => Ok(report.inventory()),
+            Err(error) if matches!(error.trouble, AgentErrorKind::Unreachable { .. }) => {
+                Err(error.into())
+            }
             Err(error) => {
                 tracing::warn!(node = %node.id, %error, "could not ask the deploy agent for its hardware");
-                None
+                Ok(None)
             }
         }
     }
@@ -290,11 +278,19 @@ impl Inner {
         version: Json,
     ) -> Result<CallResponse, ProvisionError> {
         let agent = agent(node)?;
-        let commands = self.client.commands(&agent).await?;
         let name = name_of(&step);
-        let kind = flow_in_agent(node, flow, &step.to_map().into());
         let is_running =
             || CallResponse::Running(format!("the deploy agent to finish {name}").into());
+        if self
+            .running_steps
+            .still_runs(&self.client, node.id, &agent)
+            .await
+        {
+            return Ok(is_running());
+        }
+        let commands = self.client.commands(&agent).await?;
+        self.running_steps.note(node.id, &commands);
+        let kind = flow_in_agent(node, flow, &step.to_map().into());
         let decision = match StepDecision::of(&commands, number, &name) {
             StepDecision::Report(report) if read_only::is_retried(node, &commands, report) => {
                 StepDecision::Begin
@@ -318,25 +314,27 @@ impl Inner {
                 let work = (flow, self.disk_work(node, flow, &name).await?);
                 self.plan_disks(node, work, &agent, &commands, &mut document)
                     .await?;
+                // Declared here, because it must live until the step is sent.
+                let mut drive: StepDrive;
                 let (step, secrets) = match (&*name, &node.interfaces.deploy) {
                     (WRITE_IMAGE, deploy) if *deploy != DeployInterface::CustomAgent => {
                         let Some(arguments) = self.write_arguments(node).await? else {
                             return Ok(CallResponse::Container);
                         };
-                        let drive = self.config_drive(node, &mut document).await?;
+                        drive = self.config_drive(node, &mut document).await?;
                         (
                             with_arguments(&step, &arguments),
-                            WriteImage::secrets(drive),
+                            WriteImage::secrets(drive.text.take()),
                         )
                     }
                     (INSTALL_CONTAINER, DeployInterface::Bootc | DeployInterface::Autodetect)
                         if !has_image_source(&step) =>
                     {
                         let install = self.container(node).await?;
-                        let drive = self.config_drive(node, &mut document).await?;
+                        drive = self.config_drive(node, &mut document).await?;
                         (
                             with_arguments(&step, &install.args()),
-                            install.secrets(drive),
+                            install.secrets(drive.text.take()),
                         )
                     }
                     _ if kind == Flow::Deploy => {
@@ -428,12 +426,13 @@ impl Inner {
         &self,
         node: &NodeRecord,
         document: &mut NodeDocument,
-    ) -> Result<Option<String>, ProvisionError> {
+    ) -> Result<StepDrive, ProvisionError> {
         let attempt = self.records.attempt(node);
         let attempt = attempt.map_err(ProvisionError::permanent)?;
         let drive = Box::pin(self.files.config_drive_for_step(&attempt)).await;
         let drive = drive.map_err(ProvisionError::permanent)?;
         let small = drive
+            .text
             .as_deref()
             .filter(|text| text.len() <= RECORD_BYTES_MAX);
         add_config_drive(document, small.map(Value::from));
@@ -588,7 +587,7 @@ impl Inner {
                 return Ok(Some(command));
             }
         }
-        if mode == BootMode::Bios && !has_software_raid(node) {
+        if mode == BootMode::Bios && !has_software_raid(&node.target_raid_config) {
             return Ok(None);
         }
         Ok(Some(Command::InstallBootloader {
@@ -614,7 +613,7 @@ impl Inner {
         if let Some(given) = given {
             return Ok(given.into());
         }
-        if has_software_raid(node)
+        if has_software_raid(&node.target_raid_config)
             && let ImageRequest::Glance(image, _) = self.image_request(node)?
             && let Ok(found) = self.images.find_for_node(&image, node).await
             && let Some(root) = found.root
@@ -759,28 +758,6 @@ mod tests {
             node.properties = Json::parse(r#"{"capabilities": "boot_mode:uefi"}"#).unwrap();
             assert_eq!(boot_mode(&node), expected, "{management}");
         }
-    }
-
-    #[test]
-    fn a_config_drive_whose_url_has_ended_is_offered_again() {
-        let failed = |details: &str| {
-            [run(CommandState::Failed(CommandFailure {
-                kind: "DeploymentError".into(),
-                message: "Deploy step failed".into(),
-                details: details.into(),
-            }))]
-        };
-        let gone = failed(
-            "Can't download the configdrive content for node 7 from 'http://a/b'. Got status code 404",
-        );
-        for step in [WRITE_IMAGE, INSTALL_CONTAINER] {
-            assert_eq!(StepDecision::of(&gone, 0, step), StepDecision::Begin);
-        }
-        let other = failed("Config drive for node 7 is not base64 encoded");
-        assert_eq!(
-            StepDecision::of(&other, 0, WRITE_IMAGE),
-            StepDecision::Report(&other[0])
-        );
     }
 
     #[test]

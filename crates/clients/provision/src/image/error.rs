@@ -135,9 +135,6 @@ impl ImageError {
 
 impl From<ImageError> for ProvisionError {
     fn from(error: ImageError) -> Self {
-        Self {
-            is_final: !error.is_transient(),
-            text: error.to_string().into(),
-        }
+        Self::new(error.to_string(), !error.is_transient())
     }
 }

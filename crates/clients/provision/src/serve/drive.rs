@@ -1,22 +1,22 @@
 //! Makes the config drive of a deployment, and the network data of a boot medium.
 
 use super::NetworkData;
-use super::{Attempt, Files, Refusal};
+use super::{Attempt, Files};
 use crate::boot::{BootImage, Parameters};
 use crate::config_drive::{self, ConfigDrive, ConfigDriveError};
+use crate::drive_keeper::RECORD_BYTES_MAX;
 use crate::web::{WebAddress, WebError};
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
-use bytes::Bytes;
-use hyper::StatusCode;
+use bytes::{Bytes, BytesMut};
 use serde_json::Value;
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{sleep, timeout};
 
 /// How long the config drive of a step waits for Neutron: longer than a restart of that service.
 const STEP_WAIT: Duration = Duration::from_secs(180);
-/// How long a config drive that an agent requests waits for Neutron. The agent waits 30 s.
-const REQUEST_WAIT: Duration = Duration::from_secs(25);
 /// Maximum number of downloads of a drive. Each retries a server that is down for a minute.
 const DOWNLOADS_MAX: usize = 3;
 /// How long a boot medium waits for Neutron. A BMC requests it within the command that inserts it.
@@ -24,16 +24,25 @@ const MEDIUM_WAIT: Duration = Duration::from_secs(5);
 /// The pause between two attempts. All machines of a wave share Neutron.
 const NEUTRON_PAUSE: Duration = Duration::from_secs(3);
 
-fn broken(reason: impl ToString) -> Refusal {
-    Refusal(StatusCode::BAD_GATEWAY, reason.to_string())
+/// The total size of the large drives that are downloaded and sent at once. A drive takes about
+/// four times its size in memory. Two of the largest fit, so one slow agent does not stop the rest.
+pub(super) const LARGE_DRIVES_MIB: usize = 2 * config_drive::TEXT_BYTES_MAX.div_ceil(1 << 20);
+
+/// The config drive of a step. Keep it until the agent has the step.
+#[derive(Debug, Default)]
+pub struct StepDrive {
+    /// The drive in the agent's format; `None` if the node has none.
+    pub text: Option<String>,
+    /// The share of a large drive in [`LARGE_DRIVES_MIB`].
+    room: Option<OwnedSemaphorePermit>,
 }
 
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ConfigDriveError> + Send + 'static,
-) -> Result<T, Refusal> {
+) -> Result<T, String> {
     let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(|error| broken(format!("Internal error: {error}")))?
-        .map_err(broken)
+    let result = done.map_err(|error| format!("Internal error: {error}"))?;
+    result.map_err(|error| error.to_string())
 }
 
 /// Returns the network data that `request` gets. The error says why there is none after `limit`.
@@ -55,24 +64,14 @@ async fn ask_neutron<'a>(
 }
 
 impl Files {
-    /// The query of a config drive's URL if its step would not be repeated after a refusal.
-    pub const LAST_TRY: &str = "last-try";
-
     /// Returns the network data of the node's VIFs. Most networks have DHCP, so a Neutron that
     /// stays down fails no deployment.
-    async fn network_data(
-        &self,
-        node: NodeId,
-        wait: Duration,
-        is_last_try: bool,
-    ) -> Result<Option<Value>, Refusal> {
-        match ask_neutron(wait, || self.attempts.network_data(node)).await {
-            Err(error) if is_last_try => {
-                tracing::warn!(%node, %error, "the config drive gets no network data, so the instance needs DHCP");
-                Ok(None)
-            }
-            data => data.map_err(broken),
-        }
+    async fn network_data(&self, node: NodeId) -> Option<Value> {
+        let data = ask_neutron(STEP_WAIT, || self.attempts.network_data(node)).await;
+        data.unwrap_or_else(|error| {
+            tracing::warn!(%node, %error, "the config drive gets no network data, so the instance needs DHCP");
+            None
+        })
     }
 
     /// Returns the parameters of a boot medium. Unless the node has `network_data`, the agent gets
@@ -92,49 +91,72 @@ impl Files {
         parameters
     }
 
-    /// Returns the config drive for the agent's step that installs the system.
+    /// Returns the config drive for the agent's step that installs the system. A large drive waits
+    /// for others.
     ///
     /// # Errors
     /// The drive cannot be downloaded, or is unusable.
-    pub async fn config_drive_for_step(&self, attempt: &Attempt) -> Result<Option<String>, String> {
-        let text = self.config_drive(attempt, STEP_WAIT, true).await;
-        let text = text
-            .map_err(|Refusal(_, reason)| format!("the config drive cannot be made: {reason}"))?;
-        let text = text.map(|text| String::from_utf8(text.into()));
-        text.transpose()
-            .map_err(|_| ConfigDriveError::Form.to_string())
+    pub async fn config_drive_for_step(&self, attempt: &Attempt) -> Result<StepDrive, String> {
+        let mut drive = StepDrive::default();
+        let bytes = self.config_drive(attempt, &mut drive.room).await;
+        let bytes = bytes.map_err(|reason| format!("the config drive cannot be made: {reason}"))?;
+        let text = bytes.map(|bytes| String::from_utf8(bytes.into()));
+        drive.text = (text.transpose()).map_err(|_| ConfigDriveError::Form.to_string())?;
+        Ok(drive)
     }
 
-    /// Returns the config drive for an agent that has got its URL from a conductor of 0.8.0.
-    pub(super) async fn requested_config_drive(
+    /// Downloads a drive, and takes `room` for it as soon as it turns out to be large. Its URL may
+    /// be valid for only one download, so the connection waits meanwhile.
+    async fn download_once(
         &self,
-        attempt: &Attempt,
-        is_last_try: bool,
-    ) -> Result<Option<Bytes>, Refusal> {
-        self.config_drive(attempt, REQUEST_WAIT, is_last_try).await
+        address: &WebAddress,
+        room: &mut Option<OwnedSemaphorePermit>,
+    ) -> Result<Bytes, WebError> {
+        const BYTES_MAX: usize = config_drive::TEXT_BYTES_MAX;
+        let mut download = self.web.get(address, false).await?;
+        let mut all = BytesMut::new();
+        while let Some(piece) = download.next().await? {
+            let bytes = all.len() + piece.len();
+            if bytes > BYTES_MAX {
+                let reason = format!("it has more than {BYTES_MAX} bytes");
+                return Err(WebError::new(address, &reason));
+            }
+            if bytes > RECORD_BYTES_MAX && room.is_none() {
+                let expected = download.length.unwrap_or(u64::MAX).min(BYTES_MAX as u64);
+                let mebibytes = u32::try_from(expected.div_ceil(1 << 20)).unwrap_or(u32::MAX);
+                let permit = Arc::clone(&self.drive_room).acquire_many_owned(mebibytes);
+                *room = permit.await.ok();
+            }
+            all.extend_from_slice(&piece);
+        }
+        Ok(all.freeze())
     }
 
-    async fn download_drive(&self, address: &WebAddress) -> Result<Bytes, WebError> {
+    async fn download_drive(
+        &self,
+        address: &WebAddress,
+        room: &mut Option<OwnedSemaphorePermit>,
+    ) -> Result<Bytes, WebError> {
         for _ in 1..DOWNLOADS_MAX {
-            match self.web.read(address, config_drive::TEXT_BYTES_MAX).await {
+            match self.download_once(address, room).await {
                 Err(error) if error.status.is_none_or(|status| status >= 500) => {}
                 result => return result,
             }
         }
-        self.web.read(address, config_drive::TEXT_BYTES_MAX).await
+        self.download_once(address, room).await
     }
 
     /// Returns the config drive in the agent's format.
     async fn config_drive(
         &self,
         attempt: &Attempt,
-        neutron_wait: Duration,
-        is_last_try: bool,
-    ) -> Result<Option<Bytes>, Refusal> {
+        room: &mut Option<OwnedSemaphorePermit>,
+    ) -> Result<Option<Bytes>, String> {
         let mut drive = match attempt.config_drive.clone() {
             None => return Ok(None),
             Some(ConfigDrive::Address(address)) => {
-                let fetched = self.download_drive(&address).await.map_err(broken)?;
+                let fetched = self.download_drive(&address, room).await;
+                let fetched = fetched.map_err(|error| error.to_string())?;
                 ConfigDrive::Encoded(
                     blocking(move || config_drive::encode_fetched(&fetched)).await?,
                 )
@@ -144,9 +166,7 @@ impl Files {
         let given = drive.clone();
         if self.attempts.network_data(attempt.node).is_some()
             && blocking(move || Ok(given.lacks_network_data())).await?
-            && let Some(data) = self
-                .network_data(attempt.node, neutron_wait, is_last_try)
-                .await?
+            && let Some(data) = self.network_data(attempt.node).await
         {
             drive = blocking(move || drive.with_network_data(&data)).await?;
         }

@@ -26,6 +26,7 @@ mod media;
 mod range;
 
 pub use body::Served;
+pub use drive::StepDrive;
 pub(crate) use loader::HttpLoader;
 
 use crate::boot::{BootError, BootImage, BootPreparer, FIRST_SCRIPT, NOTHING_TO_BOOT, Parameters};
@@ -51,9 +52,10 @@ use hyper::{Method, Request, Response, StatusCode, Uri};
 use media::Media;
 use range::RequestedRange;
 use serde_json::Value;
-use std::io::{self, Read};
+use std::io::Read;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use tokio::sync::Semaphore;
 
 /// Bytes between two progress reports of one transfer: half a minute if 400 machines share
 /// 1 Gbit/s. A boot without reports is restarted.
@@ -75,7 +77,7 @@ pub struct Attempt {
     /// The key in the URLs of boot files: at least 128 random bits as letters, digits, hyphens and
     /// underscores.
     pub key: Box<str>,
-    /// The key in the URLs of the image and the config drive; `None` except during a deployment.
+    /// The key in the URL of the image; `None` except during a deployment.
     pub agent_key: Option<Secret<Box<str>>>,
     /// What to boot.
     pub image: BootImage,
@@ -108,9 +110,6 @@ pub trait Attempts: Send + Sync {
     /// Returns the iPXE script of the node with one of these addresses, if its instance boots from
     /// the network. `Err` has the reason why the script is not available now.
     fn instance_script(&self, macs: &[Box<str>]) -> BoxFuture<'_, Option<Result<String, String>>>;
-    /// Whether agents may fetch config drives, as a conductor of the last release tells them to.
-    /// The key of a drive is in the URL of the image, which is not encrypted.
-    fn serves_config_drives(&self) -> bool;
     /// Returns a future for the network data of the node's VIFs; `None` if it has no VIF in
     /// Neutron.
     fn network_data(&self, _: NodeId) -> Option<NetworkData<'_>> {
@@ -170,6 +169,8 @@ pub struct Files {
     checksums: firmware::Checksums,
     /// Each running download of a ramdisk has a clone.
     ramdisks: Arc<()>,
+    /// The MiB that further large config drives may take.
+    drive_room: Arc<Semaphore>,
 }
 
 /// An error response: the status, and a message that may appear on the machine's console.
@@ -215,6 +216,7 @@ impl Files {
             preparations: Flights::default(),
             checksums: firmware::Checksums::default(),
             ramdisks: Arc::default(),
+            drive_room: Arc::new(Semaphore::new(drive::LARGE_DRIVES_MIB)),
         }
     }
 
@@ -231,7 +233,8 @@ impl Files {
             Item::Firmware => format!("/{node}/{key}/firmware"),
             Item::Kernel => format!("/{node}/{key}/kernel"),
             Item::Ramdisk => format!("/{node}/{key}/ramdisk"),
-            Item::ConfigDrive => format!("/{node}/{agent_key}/config-drive"),
+            // The agent gets it with its step.
+            Item::ConfigDrive => String::new(),
             Item::Image => format!(
                 "/{node}/{agent_key}/images/{}",
                 image.map_or("", Image::key)
@@ -283,8 +286,7 @@ impl Files {
             counted = Some(Arc::clone(&self.ramdisks));
         }
         let accepts_gzip = accepts_gzip(request.headers());
-        let is_last_try = request.uri().query() == Some(Self::LAST_TRY);
-        let find = || self.file(node, key, name, accepts_gzip, is_last_try);
+        let find = || self.file(node, key, name, accepts_gzip);
         let file = match find().await {
             Err(Refusal(StatusCode::NOT_FOUND, _)) => {
                 self.attempts.catch_up().await;
@@ -330,7 +332,6 @@ impl Files {
         key: &str,
         name: &[&str],
         accepts_gzip: bool,
-        is_last_try: bool,
     ) -> Result<Sendable, Refusal> {
         if let ["firmware", ..] = name {
             let (source, file) = self.attempts.firmware(node, key).ok_or_else(gone)?;
@@ -353,25 +354,6 @@ impl Files {
             (["ramdisk"], BootImage::Kernel { ramdisk, .. }) if is_boot => {
                 let file = self.boots.file(ramdisk).await.inspect_err(report)?;
                 stored(Item::Ramdisk, file, accepts_gzip)
-            }
-            (["config-drive"], _) if is_agent && self.attempts.serves_config_drives() => {
-                let text = self
-                    .requested_config_drive(&attempt, is_last_try)
-                    .await?
-                    .ok_or_else(gone)?;
-                let bytes = text.len() as u64;
-                let open = move |start: u64| -> Box<dyn Read + Send> {
-                    let start = usize::try_from(start).unwrap_or(usize::MAX).min(text.len());
-                    Box::new(io::Cursor::new(text.slice(start..)))
-                };
-                Sendable {
-                    item: Item::ConfigDrive,
-                    kind: "text/plain",
-                    bytes,
-                    encoding: None,
-                    supports_ranges: true,
-                    open: Box::new(open),
-                }
             }
             (["images", name], _) if is_agent => {
                 let record = self.attempts.record(node).ok_or_else(gone)?;

@@ -311,3 +311,27 @@ async fn logs_that_outlast_their_request_are_taken_from_the_list_of_commands() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_poll_of_a_running_step_does_not_download_the_logs_again() {
+    let logs = command(
+        "collect_system_logs",
+        "SUCCEEDED",
+        json!({ "system_logs": "bG9ncw==" }),
+    );
+    let step = |status| command("execute_clean_step", status, json!({}));
+    let list = json!({ "commands": [logs, step("RUNNING")] });
+    let agent = FakeAgent::start([list, step("RUNNING"), step("SUCCEEDED")].map(json_reply)).await;
+    let (client, target) = (client(), agent.agent());
+    let (running, node) = (
+        baton_provision::agent::RunningSteps::default(),
+        super::rig::NODE,
+    );
+    running.note(node, &client.commands(&target).await.unwrap());
+    for expected in [true, false, false] {
+        assert_eq!(running.still_runs(&client, node, &target).await, expected);
+    }
+    let by_id = |seen: &&super::fake_agent::Seen| seen.line.contains("/v1/commands/0c92f4a4");
+    assert_eq!(agent.seen().iter().filter(by_id).count(), 2);
+    assert_eq!(agent.seen().len(), 3);
+}

@@ -139,7 +139,7 @@ async fn a_self_signed_server_in_the_ca_file_is_trusted_for_its_own_names() {
         (certificate, key)
     });
     let chain = vec![CertificateDer::from_pem_file(&own).unwrap()];
-    let server = rustls::ServerConfig::builder().with_no_client_auth();
+    let server = baton_config::tls::server_builder(rustls::DEFAULT_VERSIONS).with_no_client_auth();
     let server = server.with_single_cert(chain, PrivateKeyDer::from_pem_file(key).unwrap());
     let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(server.unwrap()));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -72,7 +72,7 @@ impl FakeAgent {
     pub(crate) async fn start(replies: impl IntoIterator<Item = Reply>) -> Self {
         let (certificate, key) = certificate();
         let secret = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.serialize_der()));
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = baton_config::tls::provider();
         let config = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&rustls::version::TLS13])
             .expect("TLS 1.3")

@@ -130,7 +130,7 @@ async fn the_host_policy_holds_behind_the_proxy() {
 async fn tls_ends_at_the_server_which_never_sees_the_login_of_the_proxy() {
     let own = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     let key = PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into());
-    let server = rustls::ServerConfig::builder().with_no_client_auth();
+    let server = baton_config::tls::server_builder(rustls::DEFAULT_VERSIONS).with_no_client_auth();
     let server = server.with_single_cert(vec![own.cert.der().clone()], key);
     let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(server.unwrap()));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -15,7 +15,7 @@ fn identity() -> CertifiedKey<KeyPair> {
 
 async fn trusts(client: &TlsConnector, server: &CertifiedKey<KeyPair>) -> bool {
     let key = PrivateKeyDer::Pkcs8(server.signing_key.serialize_der().into());
-    let config = rustls::ServerConfig::builder().with_no_client_auth();
+    let config = baton_config::tls::server_builder(rustls::DEFAULT_VERSIONS).with_no_client_auth();
     let config = config.with_single_cert(vec![server.cert.der().clone()], key);
     let acceptor = TlsAcceptor::from(Arc::new(config.unwrap()));
     let (near, far) = tokio::io::duplex(1 << 16);

@@ -242,10 +242,6 @@ impl Attempts for SingleNode {
         Some(Arc::clone(&self.record.lock().unwrap()))
     }
 
-    fn serves_config_drives(&self) -> bool {
-        true
-    }
-
     fn network_data(&self, _: NodeId) -> Option<NetworkData<'_>> {
         let (up_at, data) = self.neutron.as_ref()?;
         Some(Box::pin(async move {

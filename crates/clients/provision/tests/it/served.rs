@@ -15,8 +15,6 @@ use std::process::{Command, Output};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 const KEY: &str = "c2l4dGVlbiByYW5kb20gYnl0ZXM";
@@ -262,8 +260,8 @@ async fn records_that_lag_catch_up_before_a_file_is_refused() {
     let server = files().await;
     let rig = Fixture::new(short_timeouts());
     let attempt = attempt(&server);
-    let paths = [Item::Kernel, Item::Ramdisk, Item::Medium, Item::ConfigDrive]
-        .map(|item| Files::path(&attempt, item, None));
+    let paths =
+        [Item::Kernel, Item::Ramdisk, Item::Medium].map(|item| Files::path(&attempt, item, None));
     let serving = rig.serve("127.0.0.1:0", attempt).await;
     for path in paths {
         serving.lags.store(true, SeqCst);
@@ -289,7 +287,6 @@ async fn images_leave_packed_for_whoever_unpacks_them() {
         .unwrap();
     let attempt = attempt(&server);
     let path = Files::path(&attempt, Item::Image, Some(&image));
-    let drive = Files::path(&attempt, Item::ConfigDrive, None);
     let serving = rig.serve("127.0.0.1:0", attempt).await;
 
     let packed = download(&serving, &path, &["-H", "Accept-Encoding: gzip, deflate"]).await;
@@ -301,7 +298,6 @@ async fn images_leave_packed_for_whoever_unpacks_them() {
     let chunks = download(&serving, &path, &["--raw", "-H", "Accept-Encoding: gzip"]).await;
     assert!(chunks.starts_with(b"4000\r\n\x1f\x8b") && chunks.ends_with(b"\r\n0\r\n\r\n"));
     assert!(download(&serving, &path, &[]).await == disk);
-    assert!(download(&serving, &drive, &[]).await.starts_with(b"H4sI"));
 
     let status = ["-o", "/dev/null", "-w", "%{http_code}"];
     for path in [
@@ -310,7 +306,7 @@ async fn images_leave_packed_for_whoever_unpacks_them() {
         "/..",
         &path.replace(AGENT_KEY, "guess"),
         &format!("{path}x"),
-        &drive.replace("drive", ""),
+        &format!("{}config-drive", path.split("images/").next().unwrap()),
     ] {
         assert_eq!(download(&serving, path, &status).await, b"404", "{path}");
     }
@@ -334,15 +330,12 @@ async fn a_key_opens_only_the_files_that_it_was_given_for() {
     }
     let attempt = attempt(&server);
     let kernel = Files::path(&attempt, Item::Kernel, None);
-    let drive = Files::path(&attempt, Item::ConfigDrive, None);
     // The node's record names the image that was prepared last, so only that image is served for
     // this node.
     let [foreign, own] = [0, 1].map(|at| Files::path(&attempt, Item::Image, Some(&images[at])));
     let serving = rig.serve("127.0.0.1:0", attempt).await;
     for (path, expected) in [
         (kernel, b"200"),
-        (drive.replace(AGENT_KEY, KEY), b"404"),
-        (drive, b"200"),
         (own.replace(AGENT_KEY, KEY), b"404"),
         (own, b"200"),
         (foreign, b"404"),
@@ -386,37 +379,15 @@ async fn a_kernel_that_cannot_be_had_is_named_in_the_answer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_config_drive_waits_for_neutron_and_is_served_without_it_only_at_the_last_try() {
+async fn the_config_drive_of_a_step_waits_for_neutron_and_then_does_without_it() {
     let (server, mut rig) = (files().await, Fixture::new(short_timeouts()));
-    let path = Files::path(&attempt(&server), Item::ConfigDrive, None);
-    for (outage, query, has_address) in [
-        (0, "", true),
-        (10, Files::LAST_TRY, true),
-        (3600, "", false),
-        (3600, Files::LAST_TRY, false),
-    ] {
-        let (began, data) = (
-            Instant::now(),
-            json!({"networks": [{"ip_address": "192.0.2.77"}]}),
-        );
-        rig.neutron = Some((began + Duration::from_secs(outage), data));
+    for (outage, has_address) in [(0, true), (150, true), (3600, false)] {
+        let data = json!({"networks": [{"ip_address": "192.0.2.77"}]});
+        rig.neutron = Some((Instant::now() + Duration::from_secs(outage), data));
         let serving = rig.serve("127.0.0.1:0", attempt(&server)).await;
-        let mut stream = TcpStream::connect(serving.address).await.unwrap();
-        let (request, mut response) = (
-            format!("GET {path}?{query} HTTP/1.0\r\n\r\n"),
-            String::new(),
-        );
-        stream.write_all(request.as_bytes()).await.unwrap();
-        stream.read_to_string(&mut response).await.unwrap();
-        assert!(began.elapsed() < Duration::from_secs(30), "{outage}");
-
-        let (head, body) = response.split_once("\r\n\r\n").unwrap();
-        if !has_address && query.is_empty() {
-            assert!(head.contains(" 502 ") && body.contains("Neutron is down"));
-            continue;
-        }
-        let packed = data_encoding::BASE64.decode(body.as_bytes()).expect(head);
-        let mut drive = Vec::new();
+        let text = serving.files.config_drive_for_step(&attempt(&server)).await;
+        let packed = data_encoding::BASE64.decode(text.unwrap().text.unwrap().as_bytes());
+        let (packed, mut drive) = (packed.unwrap(), Vec::new());
         let mut unpacked = flate2::read::GzDecoder::new(&*packed);
         unpacked.read_to_end(&mut drive).unwrap();
         let drive = String::from_utf8_lossy(&drive);
@@ -425,20 +396,28 @@ async fn a_config_drive_waits_for_neutron_and_is_served_without_it_only_at_the_l
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn the_config_drive_of_a_step_waits_for_neutron_and_then_does_without_it() {
-    let (server, mut rig) = (files().await, Fixture::new(short_timeouts()));
-    for (outage, has_address) in [(0, true), (150, true), (3600, false)] {
-        let data = json!({"networks": [{"ip_address": "192.0.2.77"}]});
-        rig.neutron = Some((Instant::now() + Duration::from_secs(outage), data));
-        let serving = rig.serve("127.0.0.1:0", attempt(&server)).await;
-        let text = serving.files.config_drive_for_step(&attempt(&server)).await;
-        let packed = data_encoding::BASE64.decode(text.unwrap().unwrap().as_bytes());
-        let (packed, mut drive) = (packed.unwrap(), Vec::new());
-        let mut unpacked = flate2::read::GzDecoder::new(&*packed);
-        unpacked.read_to_end(&mut drive).unwrap();
-        let drive = String::from_utf8_lossy(&drive);
-        assert!(drive.contains("hello"), "{outage}");
-        assert_eq!(drive.contains("192.0.2.77"), has_address, "{outage}");
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn a_large_config_drive_waits_until_another_has_reached_its_agent() {
+    let mut large = vec![0; 60 << 20];
+    large[0x8001..0x8006].copy_from_slice(b"CD001");
+    let server = FileServer::start([("/drive", Page::File(large.into()))]).await;
+    let small = attempt(&server);
+    let mut attempt = attempt(&server);
+    attempt.config_drive = Some(ConfigDrive::read(&json!(server.url("/drive"))).unwrap());
+    let rig = Fixture::new(short_timeouts());
+    let serving = rig.serve("127.0.0.1:0", attempt.clone()).await;
+    let mut held = Vec::new();
+    for _ in 0..3 {
+        held.push(serving.files.config_drive_for_step(&attempt).await.unwrap());
     }
+    let mut fourth = std::pin::pin!(serving.files.config_drive_for_step(&attempt));
+    assert!(
+        tokio::time::timeout(Duration::from_secs(3), &mut fourth)
+            .await
+            .is_err()
+    );
+    assert!(serving.files.config_drive_for_step(&small).await.is_ok());
+    held.pop();
+    assert!(fourth.await.unwrap().text.is_some());
 }

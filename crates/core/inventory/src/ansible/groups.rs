@@ -212,7 +212,9 @@ fn range(text: &str) -> Option<Box<dyn Iterator<Item = String>>> {
                 .map(|letter| char::from(letter).to_string()),
         ));
     }
-    let (from, width) = (format!("0{first}").parse::<u32>().ok()?, first.len());
+    let from = format!("0{first}").parse::<u32>().ok()?;
+    // No host name is longer, and `format!` panics at a large width.
+    let width = usize::from(u8::try_from(first.len()).ok()?);
     let to = last.parse::<u32>().ok().filter(|to| *to >= from)?;
     Some(Box::new(
         (from..=to)
