@@ -64,3 +64,22 @@ jobs:
       - uses: actions/checkout@v4
       - run: cargo install --locked cargo-deny
       - run: cargo deny check advisories
+
+  # Start the workflow by hand on the commit of a release. Debian 12 has the oldest C library that baton is tested with.
+  packages:
+    if: github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    container: rust:1.95-bookworm
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: apt-get update && apt-get install --yes rpm
+      - run: scripts/package --install && baton --version
+      - uses: actions/upload-artifact@v4
+        with:
+          name: packages
+          path: |
+            target/baton_*.deb
+            target/baton-*.rpm
+          if-no-files-found: error
