@@ -11,18 +11,19 @@ use std::process::Command;
 
 /// Each file of expected API responses, with the script that prints the actual responses, the
 /// offset of its port from that of the API, and how many releases are older than the file.
-const SCRIPTS: [(&str, &str, u16, usize); 6] = [
+const SCRIPTS: [(&str, &str, u16, usize); 7] = [
     ("expected.json", "records.py", 0, 0),
     ("machines.json", "machines.py", 0, 1),
     ("fleet.json", "admin.py", 1, 2),
     ("people.json", "people.py", 1, 3),
     ("protections.json", "protections.py", 1, 4),
     ("erasures.json", "erasures.py", 0, 7),
+    ("holders.json", "holders.py", 1, 8),
 ];
 
 /// The releases that lack some of these files, the oldest first.
-const OLDER: [&str; 7] = [
-    "c7da276", "011b929", "fcc05a3", "ba382df", "619059d", "7ddc0e4", "bfc30a2",
+const OLDER: [&str; 8] = [
+    "c7da276", "011b929", "fcc05a3", "ba382df", "619059d", "7ddc0e4", "bfc30a2", "0c3b08f",
 ];
 
 fn folder() -> PathBuf {

@@ -106,6 +106,7 @@ pub fn dry_run(mut copy: ClusterState, at: WallMs, command: Command) -> Reply {
 mod bios_registry;
 mod conductors;
 mod corrections;
+mod disks;
 mod emergency;
 mod events;
 mod guard;
@@ -788,34 +789,13 @@ impl Entry<'_> {
             if self.state.has(Feature::Preconditions) {
                 record.note_interventions(old, self.position.serial());
             }
-            if self.state.has(Feature::IntactSystems) {
-                record.follow_erasure(old);
-            }
             if self.state.has(Feature::ComparisonStops) {
                 record.note_former_stop(old);
             }
             if self.state.has(Feature::RequestOrder) {
                 record.note_last_start(old, self.at);
             }
-            if self.state.has(Feature::ErasureRecords) {
-                record.follow_disks(old, self.user.as_deref());
-            }
-            if self.state.has(Feature::Reinstallations) {
-                record.follow_system(old);
-            }
-            if self.state.has(Feature::IntactImages) {
-                record.follow_intact_image(old);
-            }
-            if self.state.has(Feature::SystemArrays) {
-                record.follow_system_array(old);
-            }
-            if self.state.has(Feature::DiskPlans) {
-                record.follow_instances(old);
-                record.follow_known_disks(old);
-            }
-            if self.state.has(Feature::Holders) {
-                record.follow_holders(old);
-            }
+            self.follow_disks(old, &mut record);
             protections::update_hold(old, &mut record);
             protections::forget_identity(self.state, old, &mut record);
             if self.state.has(Feature::Repairs) {

@@ -15,6 +15,7 @@ const RELEASED: &[(u32, [usize; 2])] = &[
     (6, [14, 3]),
     (7, [17, 2]),
     (8, [23, 6]),
+    (9, [25, 9]),
 ];
 
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {

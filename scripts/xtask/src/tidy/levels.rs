@@ -12,9 +12,10 @@ pub(super) const TABLE: &str = "crates/core/model/src/level.rs";
 const EXEMPT: &[&str] = &[TABLE, "cluster/src/raft/records.rs"];
 
 /// The beginnings of the paths whose code runs on old log entries or old records.
-const REPLAY: &[&str] = &[
+pub(super) const REPLAY: &[&str] = &[
     "cluster/src/raft/",
     "crates/core/model/src/apply",
+    "crates/core/model/src/authority/handover.rs",
     "crates/core/model/src/command.rs",
     "crates/core/model/src/compat/",
     "crates/core/model/src/inspection/report.rs",

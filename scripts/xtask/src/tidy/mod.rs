@@ -19,6 +19,7 @@ mod names;
 mod pages;
 mod paths;
 mod releases;
+mod replay;
 mod tiers;
 pub(crate) mod tree;
 mod width;
@@ -84,6 +85,7 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<Vec<Finding>> {
         driver_keys::check,
         levels::check,
         frozen::check,
+        replay::check,
         releases::check,
     ];
     let mut findings: Vec<_> = rules.iter().flat_map(|rule| rule(&tree)).collect();

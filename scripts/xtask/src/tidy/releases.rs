@@ -18,6 +18,7 @@ const BY_COMMIT: &[(&str, &str)] = &[
     ("7ddc0e4", "0.6.0"),
     ("bfc30a2", "0.7.0"),
     ("0c3b08f", "0.8.0"),
+    ("f422efe", "0.9.0"),
 ];
 
 pub(crate) fn check(tree: &Tree) -> Vec<Finding> {

@@ -53,38 +53,3 @@ pub(super) fn arrays_on<'a>(
     };
     arrays(inventory).filter(is_kept).collect()
 }
-
-impl NodeRecord {
-    /// Keeps the size of the system's array when the record of the system ends, until the arrays
-    /// are created again, or until a user skips further disks, which can be its members. `apply`
-    /// runs this code.
-    pub(crate) fn follow_system_array(&mut self, old: &Self) {
-        let is_erased = self.last_erasure().is_some() && self.last_erasure() != old.last_erasure();
-        let bytes = if is_erased || self.raid_config != old.raid_config {
-            None
-        } else if self.system_disk().is_none() {
-            old.system_array_bytes()
-                .filter(|_| !self.may_skip_new_member(old))
-        } else {
-            return;
-        };
-        if bytes != self.disks.as_ref().and_then(|one| one.system_array_bytes) {
-            self.edit_disks(|disks| disks.system_array_bytes = bytes);
-        }
-    }
-
-    /// Whether `skip_block_devices` has a new entry, unless its serial number is that of no member
-    /// in `raid_config`. `apply` runs this code.
-    fn may_skip_new_member(&self, old: &Self) -> bool {
-        let (before, mut added) = (skip_hints(old), skip_hints(self));
-        added.retain(|entry| !before.contains(entry));
-        added.iter().any(|entry| {
-            let members = named_members(&self.raid_config);
-            let is_other = |member: &Value| {
-                let serials = member.get("serial").zip(entry.get("serial"));
-                serials.is_some_and(|(own, skipped)| own != skipped)
-            };
-            members.is_empty() || !members.iter().all(is_other)
-        })
-    }
-}

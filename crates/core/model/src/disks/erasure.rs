@@ -8,7 +8,6 @@ use super::remote::is_kept;
 use super::separation::is_beside_array;
 use super::skipped::skipped_arrays;
 use crate::ids::WallMs;
-use crate::node::protection::ProtectionKind;
 use crate::node::record::NodeRecord;
 use serde_json::{Value, json};
 
@@ -60,13 +59,7 @@ impl ErasureRecord {
             (Some(true), _) if is_array(entry) || !may_be_member(entry) => Fate::Erased,
             _ => Fate::Unknown,
         };
-        // Only a cluster that stores holders can store WWNs, and the disks that keep their holder.
-        let has_holders = !node.holders().is_empty();
-        let disk = |entry: &Value| match has_holders {
-            true => Disk::of(entry),
-            false => Disk::of(entry).without_wwn_and_slot(),
-        };
-        let disks = Vec::from_iter(all.iter().map(|entry| (disk(entry), fate(entry))));
+        let disks = Vec::from_iter(all.iter().map(|entry| (Disk::of(entry), fate(entry))));
         let serial = text(&inventory["system_vendor"]["serial_number"]);
 
         // A disk that has appeared since the step began does not count as found.
@@ -103,12 +96,8 @@ impl ErasureRecord {
             skips_read_only
                 .then_some("the agent reports a read-only disk as erased, although it skips it"),
         ];
-        let unerased = match has_holders {
-            true => found.unerased(node, missed.as_ref()),
-            false => Vec::new(),
-        };
         let record = Self {
-            unerased,
+            unerased: found.unerased(node, missed.as_ref()),
             at: WallMs(0),
             user: None,
             serial,
@@ -117,27 +106,6 @@ impl ErasureRecord {
             warnings: warnings.into_iter().flatten().map(Into::into).collect(),
         };
         (record, missed)
-    }
-}
-
-impl NodeRecord {
-    pub(crate) fn store_erasure(&mut self, erasure: ErasureRecord, at: WallMs) {
-        let protections = self.protections();
-        let owed = protections
-            .iter()
-            .find(|one| one.kind == ProtectionKind::Erasure);
-        let holder = owed.and_then(|one| one.holder.clone());
-        let is_owed = owed.is_some();
-        self.edit_disks(|disks| {
-            disks.skips_next_erasure = is_owed;
-            disks.holders.follow_erasure(&erasure);
-            let user = holder.or_else(|| disks.requester.clone());
-            disks.erasure = Some(ErasureRecord {
-                at,
-                user,
-                ..erasure
-            });
-        });
     }
 }
 

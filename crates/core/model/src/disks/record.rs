@@ -55,14 +55,6 @@ impl Disk {
         }
     }
 
-    /// Returns the disk in the form that a cluster without [`crate::level::Feature::DiskPlans`]
-    /// can store.
-    #[must_use]
-    pub fn without_wwn_and_slot(self) -> Self {
-        let (wwn, slot) = Default::default();
-        Self { wwn, slot, ..self }
-    }
-
     /// Whether this is `other` at another boot. The volumes of a controller can share a serial
     /// number, so the size and the WWN count too. A WWN of another length says nothing: it is
     /// unknown, or another ramdisk reports it in another form.
@@ -372,52 +364,5 @@ impl ErasureRecord {
         let may_be_skipped = |(_, fate): &(Disk, Fate)| *fate == Fate::Unknown;
         let array = disks.find(|disk| is_array(&disk.name));
         array.filter(|_| self.disks.iter().any(may_be_skipped))
-    }
-}
-
-impl fmt::Display for ErasureRecord {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let user = self.user.as_deref().unwrap_or("a caller without a login");
-        let serial = Some(&*self.serial).filter(|serial| !serial.is_empty());
-        write!(
-            f,
-            "The deploy agent has run {ERASE_STEP} for {user}. Serial number of the machine: {}.",
-            serial.unwrap_or("unknown")
-        )?;
-        if self.disks.is_empty() {
-            f.write_str(" It has reported no disk.")?;
-        }
-        for (fate, title) in [
-            (Fate::Erased, "Reported as erased"),
-            (Fate::Kept, "Kept"),
-            (Fate::Unknown, "Perhaps not erased"),
-        ] {
-            let disks = list(
-                self.disks
-                    .iter()
-                    .filter(|one| one.1 == fate)
-                    .map(|one| &one.0),
-            );
-            if !disks.is_empty() {
-                write!(f, " {title}: {disks}.")?;
-            }
-        }
-        for (disk, cause) in &self.unerased {
-            let cause = match cause {
-                Unerased::Missing(_) => "is missing",
-                Unerased::ReadOnly => "is read-only",
-                Unerased::BesideArray => "has other space beside a software RAID that stays",
-                Unerased::Shared => "another machine may use",
-            };
-            write!(f, " Not erased: {disk}, which {cause}.")?;
-        }
-        for warning in &self.warnings {
-            write!(f, " Warning: {warning}.")?;
-        }
-        let options = self.options.to_map();
-        let options = options
-            .iter()
-            .map(|(name, value)| format!("{name}={value}"));
-        write!(f, " Options: {}.", Vec::from_iter(options).join(" "))
     }
 }

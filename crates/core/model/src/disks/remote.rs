@@ -7,7 +7,6 @@ use super::node::{hints, is_skipped, skip_hints};
 use super::record::{KeepReason, RemoteDisk, SystemDisk};
 use super::software_raid::{is_software, volumes};
 use crate::hardware::root_device::choice::{Hints, matches, names_one_disk};
-use crate::level::Feature;
 use crate::machine::DISK_BYTES_MIN;
 use crate::node::record::NodeRecord;
 use crate::object::Kind;
@@ -243,7 +242,7 @@ impl NodeRecord {
         let is_certain = |one: &&RemoteDisk| {
             !(gets_image && self.skips_disks()) || one.kept != Some(KeepReason::NoFormerInstance)
         };
-        node.set_remote_disks(match found.is_empty() || !state.has(Feature::DiskPlans) {
+        node.set_remote_disks(match found.is_empty() {
             true => self.kept_disks().filter(is_certain).cloned().collect(),
             false => found.compare_with_records(state).decide(),
         });

@@ -62,7 +62,10 @@ impl SystemDisk {
 
     pub(super) fn of(entry: &Value) -> Self {
         Self {
-            disk: Disk::of(entry).without_wwn_and_slot(),
+            disk: Disk {
+                wwn: Box::default(),
+                ..Disk::of(entry)
+            },
             wwn: wwn(entry),
             members: Box::default(),
         }

@@ -15,7 +15,6 @@ pub mod hold_rules;
 pub mod identity;
 pub mod imported;
 pub mod inspected;
-mod intact_system;
 pub mod intent;
 pub mod jobs;
 pub mod kept;
