@@ -61,9 +61,6 @@ pub(crate) enum ClusterCommand {
         config: ConfigArgs,
         /// The file from `baton cluster backup`, or `-` for standard input.
         file: PathBuf,
-        /// Has no effect: each restore protects all machines that were free in the backup.
-        #[arg(long, hide = true)]
-        protect_all: bool,
     },
     /// Print a new encryption key, for the file that `encryption_key_file` names.
     Key,

@@ -2,8 +2,7 @@
 //! the trust settings of TLS clients.
 //!
 //! What a client or server verifies is decided by the code that makes the connection, not here.
-//! rustls has only one crypto provider in this build, `ring` (`deny.toml` enforces that), so
-//! callers need not select one.
+//! rustls has only one crypto provider in this build, `ring` (`deny.toml` enforces that).
 
 mod renewal;
 
@@ -14,13 +13,45 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::client::{
     VerifierBuilderError, WantsClientCert, WebPkiServerVerifier, verify_server_name,
 };
-use rustls::crypto::{self, WebPkiSupportedAlgorithms, ring};
+use rustls::crypto::{self, CryptoProvider, WebPkiSupportedAlgorithms, ring};
 use rustls::pki_types::pem::{self, PemObject as _};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::{ClientConfig, ConfigBuilder, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use rustls::{ServerConfig, SupportedProtocolVersion, WantsVerifier};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+
+/// Returns the crypto provider.
+#[must_use]
+#[expect(deprecated, reason = "ring is the only provider of this build")]
+pub fn provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
+}
+
+/// Begins the settings of a client for these versions of TLS.
+///
+/// # Panics
+/// If there is no version.
+#[must_use]
+pub fn client_builder(
+    versions: &[&'static SupportedProtocolVersion],
+) -> ConfigBuilder<ClientConfig, WantsVerifier> {
+    let builder = ClientConfig::builder_with_provider(provider()).with_protocol_versions(versions);
+    builder.expect("ring has cipher suites for each version")
+}
+
+/// Like [`client_builder`], for a server.
+///
+/// # Panics
+/// If there is no version.
+#[must_use]
+pub fn server_builder(
+    versions: &[&'static SupportedProtocolVersion],
+) -> ConfigBuilder<ServerConfig, WantsVerifier> {
+    let builder = ServerConfig::builder_with_provider(provider()).with_protocol_versions(versions);
+    builder.expect("ring has cipher suites for each version")
+}
 
 /// The paths of the operating system's CA bundle on Debian, Fedora, SUSE and Alpine, in that order.
 pub const SYSTEM_BUNDLES: &[&str] = &[
@@ -137,7 +168,7 @@ type Trust = ConfigBuilder<ClientConfig, WantsClientCert>;
 /// [`CertificateError`] if the file cannot be used.
 pub fn client(cafile: Option<&Path>, insecure: bool) -> Result<Trust, CertificateError> {
     if insecure {
-        let builder = ClientConfig::builder().dangerous();
+        let builder = client_builder(rustls::DEFAULT_VERSIONS).dangerous();
         return Ok(builder.with_custom_certificate_verifier(Arc::new(AnyCertificate)));
     }
     let mut bundles = SYSTEM_BUNDLES.iter().map(Path::new);
@@ -157,12 +188,14 @@ pub fn trusting(roots: RootCertStore) -> Trust {
     match Trusted::new(roots) {
         Ok(trusted) => verified_by(Verifier::Fixed(Arc::new(trusted))),
         // There is no CA.
-        Err(_) => ClientConfig::builder().with_root_certificates(RootCertStore::empty()),
+        Err(_) => {
+            client_builder(rustls::DEFAULT_VERSIONS).with_root_certificates(RootCertStore::empty())
+        }
     }
 }
 
 fn verified_by(verifier: Verifier) -> Trust {
-    let builder = ClientConfig::builder().dangerous();
+    let builder = client_builder(rustls::DEFAULT_VERSIONS).dangerous();
     builder.with_custom_certificate_verifier(Arc::new(verifier))
 }
 
@@ -193,7 +226,8 @@ struct Trusted {
 impl Trusted {
     fn new(roots: RootCertStore) -> Result<Self, VerifierBuilderError> {
         let roots = Arc::new(roots);
-        let chain = WebPkiServerVerifier::builder(Arc::clone(&roots)).build()?;
+        let chain =
+            WebPkiServerVerifier::builder_with_provider(Arc::clone(&roots), provider()).build()?;
         Ok(Self { chain, roots })
     }
 
@@ -353,7 +387,7 @@ where
 /// The signature algorithms of the crypto provider.
 #[must_use]
 pub fn algorithms() -> WebPkiSupportedAlgorithms {
-    ring::default_provider().signature_verification_algorithms
+    provider().signature_verification_algorithms
 }
 
 /// Returns the URL scheme of a listener: `https` if it has a certificate, otherwise `http`.

@@ -5,7 +5,7 @@
 #   c2 ansible_host=10.0.0.2 baton_address=10.0.0.2 baton_rack=rack-2
 #   c3 ansible_host=10.0.0.3 baton_address=10.0.0.3 baton_rack=rack-3
 #
-# ansible-playbook -i inventory scripts/ansible/playbook.yml -e baton_package=$PWD/target/baton_0.9.0_amd64.deb
+# ansible-playbook -i inventory scripts/ansible/playbook.yml -e baton_package=$PWD/target/baton_0.10.0_amd64.deb
 - hosts: baton
   become: true
   gather_facts: false

@@ -32,9 +32,7 @@ class Outcome:
     boots_ramdisk: bool = False
 
 
-# Version 0.8.0 takes no software RAID apart in an ordinary cleaning.
-DELETE_RAID = "delete_configuration"
-ERASURE = {"erase_devices_metadata": 1, DELETE_RAID: 1, "erase_devices": 1}
+ERASURE = {"erase_devices_metadata": 1, "delete_configuration": 1, "erase_devices": 1}
 OUTCOMES = {
     "deploy": Outcome("running", {"write_image": 1, "boot from disk": 1}, boots_ramdisk=True),
     "reboot": Outcome("running", {"boot from disk": 1}),
@@ -138,8 +136,6 @@ class Machine:
     def check_outcome(self, name: str, since: float) -> None:
         outcome, entries = OUTCOMES[name], self.news()
         found, wanted = collections.Counter(filter(None, map(label, entries))), collections.Counter(outcome.events)
-        if since < self.report.upgraded and DELETE_RAID not in found:
-            del wanted[DELETE_RAID]
         starts = sum(one.get("edge") in ("on", "reset", "nmi") for one in entries)
         boots = found["boot from disk"] + found["boot of the ramdisk"]
         if outcome.boots_ramdisk and found.pop("boot of the ramdisk", 0) > 1:

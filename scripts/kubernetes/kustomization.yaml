@@ -16,4 +16,4 @@ images:
   # The image that you have built with scripts/Containerfile.
   - name: baton
     newName: registry.example/baton
-    newTag: 0.8.0
+    newTag: 0.10.0

@@ -332,7 +332,7 @@ mod tests {
             ..process(1, 11)
         };
         let reason = lives.confirm(7, older).unwrap_err().reason;
-        assert!(reason.contains("Upgrade all conductors to 0.8.0 first"));
+        assert!(reason.contains("Upgrade all conductors to 0.9.0 first"));
         assert!(reason.contains("or stop all conductors"));
         assert_eq!(lives.greet(7, process(2, 22)), Handshake::Accepted);
     }

@@ -13,7 +13,6 @@ use baton_config::tls::{
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
-use rustls::{ClientConfig, ServerConfig};
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -156,15 +155,16 @@ fn read(
         is_signed(own, rest, UnixTime::now())
             .map_err(|error| CertificateError::unusable(&files.certificate, error))?;
     }
-    let client = ClientConfig::builder()
+    let client = baton_config::tls::client_builder(rustls::DEFAULT_VERSIONS)
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(CheckedBy(is_signed)))
         .with_client_auth_cert(chain.clone(), key.clone_key())
         .map_err(|error| CertificateError::unusable(&files.certificate, error))?;
-    let verifier = WebPkiClientVerifier::builder(roots)
-        .build()
-        .map_err(|error| CertificateError::unusable(&files.authority, error))?;
-    let server = ServerConfig::builder()
+    let verifier =
+        WebPkiClientVerifier::builder_with_provider(roots, baton_config::tls::provider())
+            .build()
+            .map_err(|error| CertificateError::unusable(&files.authority, error))?;
+    let server = baton_config::tls::server_builder(rustls::DEFAULT_VERSIONS)
         .with_client_cert_verifier(verifier)
         .with_single_cert(chain, key)
         .map_err(|error| CertificateError::unusable(&files.certificate, error))?;

@@ -4,7 +4,6 @@ use super::{CertificateError, Trusted, authorities, certificates, private_key};
 use crate::reloading::Reloading;
 use rustls::SignatureScheme;
 use rustls::client::ResolvesClientCert;
-use rustls::crypto::ring;
 use rustls::sign::CertifiedKey;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -52,7 +51,7 @@ pub fn client_certificate(
     let (chain, key) = (chain.to_owned(), key.to_owned());
     let files = vec![chain.clone(), key.clone()];
     let load = move || {
-        let provider = ring::default_provider();
+        let provider = super::provider();
         let pair = CertifiedKey::from_der(certificates(&chain)?, private_key(&key)?, &provider);
         Ok(Arc::new(pair.map_err(|error| {
             CertificateError::unusable(&chain, error)

@@ -109,7 +109,12 @@ pub(crate) async fn run(arguments: &[String]) -> anyhow::Result<()> {
     ensure!(count <= 1 << 20, "a simulator has no {count} machines");
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(ca).with_context(|| ca.clone())?)?;
-    let config = ClientConfig::builder().with_root_certificates(roots);
+    #[expect(deprecated, reason = "ring is the only provider of this build")]
+    let provider = rustls::crypto::ring::default_provider();
+    let config = ClientConfig::builder_with_provider(provider.into())
+        .with_safe_default_protocol_versions()
+        .expect("ring has the default versions")
+        .with_root_certificates(roots);
     let mut config = config.with_no_client_auth();
     // rustls counts eight tickets for each server, and evicts one before the cache is full.
     config.resumption = Resumption::in_memory_sessions(8 * (count as usize + 2));

@@ -537,10 +537,7 @@ fn no_deployment_overwrites_a_system_that_is_newer_than_the_restored_backup() {
     ));
     site.succeeds(&deploy);
     site.conductor = None;
-    // The manual of 0.8.0 shows this option.
-    site.succeeds(&format!(
-        "rm -r site/data && {setup} --restore saved --protect-all"
-    ));
+    site.succeeds(&format!("rm -r site/data && {setup} --restore saved"));
     site.start_conductor();
 
     let refused = |site: &Rehearsal| {

@@ -193,10 +193,8 @@ impl Rest {
         };
         let _permit = self.permits.acquire().await;
         let response = self.login.send(make).await.map_err(no_access);
-        let response = response.map_err(|no| ProvisionError {
-            text: format!("{name}: {no}").into(),
-            is_final: !no.is_transient,
-        })?;
+        let response = response
+            .map_err(|no| ProvisionError::new(format!("{name}: {no}"), !no.is_transient))?;
         Ok((response.status, response.json().unwrap_or_default()))
     }
 
@@ -233,6 +231,7 @@ impl Rest {
                         "{name} refused {method} {path} with HTTP {status}: {message}{hint}"
                     )
                     .into(),
+                    is_agent_gone: false,
                     is_final: match status {
                         409 => !transient_conflicts.contains(&kind),
                         408 | 429 => false,

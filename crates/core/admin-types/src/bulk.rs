@@ -19,10 +19,7 @@ pub struct BulkPreview {
     /// Identifies the nodes, for the request.
     pub digest: String,
     /// For the request.
-    // An emergency stop must also work at a conductor of 0.8.0 whose cluster is below feature level
-    // 4. That conductor sends null.
-    #[schemars(with = "u64")]
-    pub as_of: Option<u64>,
+    pub as_of: u64,
     pub warning: Option<String>,
     /// For `deploy`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -45,8 +42,7 @@ pub struct DeployPreview {
     /// The nodes whose volumes `raid` would replace.
     pub raid: Vec<Box<str>>,
     /// The number of nodes that only the filter `image!=` leaves out.
-    #[schemars(with = "usize")]
-    pub left_out_by_image: Option<usize>,
+    pub left_out_by_image: usize,
 }
 
 /// The text of `user_data`, to be checked before a deployment.

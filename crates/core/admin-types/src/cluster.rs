@@ -60,10 +60,6 @@ pub struct Members {
     pub feature_level: u32,
     pub members: Vec<Member>,
     pub nodes_without_conductor: u64,
-    /// Use `nodes_without_conductor`. Sent only because the command line of 0.8.0 requires it.
-    #[serde(skip_deserializing)]
-    #[schemars(extend("deprecated" = true))]
-    pub unowned_nodes: u64,
 }
 
 /// A conductor's Raft membership and its record. Either can be missing.

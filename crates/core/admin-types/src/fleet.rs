@@ -60,14 +60,6 @@ pub struct Fleet {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub warning: Option<String>,
-    /// Use `conductors`. Sent only because the command line of 0.8.0 requires it.
-    #[serde(skip_deserializing)]
-    #[schemars(extend("deprecated" = true))]
-    pub owners: Vec<Box<str>>,
-    /// Use `conductor`. Sent only because the command line of 0.8.0 requires it.
-    #[serde(skip_deserializing)]
-    #[schemars(extend("deprecated" = true))]
-    pub owner: Vec<u32>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -150,10 +142,6 @@ pub struct Summary {
     pub locked: u64,
     pub changing_power: u64,
     pub without_conductor: u64,
-    /// Use `without_conductor`. Sent only because the command line of 0.8.0 requires it.
-    #[serde(skip_deserializing)]
-    #[schemars(extend("deprecated" = true))]
-    pub unowned: u64,
     pub outbox: Outbox,
     /// The name of the site.
     pub site: Option<String>,

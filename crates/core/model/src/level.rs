@@ -39,16 +39,16 @@ use std::cell::Cell;
 pub const FIRST: u32 = 1;
 
 /// The last release, from which a cluster can be upgraded while it runs.
-pub const LAST_RELEASE: &str = "0.8.0";
+pub const LAST_RELEASE: &str = "0.9.0";
 
 /// The level of the last release, which all code but `apply` and the decoders assumes. Peers below
 /// it are refused, and a conductor raises its cluster to it before it proposes anything else.
-pub const FLOOR: u32 = 8;
+pub const FLOOR: u32 = 9;
 
 /// The highest feature level in this source code, not counting the cargo feature `next-version`.
 /// Increase it after each release. New [`Since`] fields and variants belong to this level, and so
 /// does any change of how `apply` executes Raft log entries.
-const OWN: u32 = 9;
+const OWN: u32 = 10;
 
 /// The level that the feature `next-version` stands for.
 pub const NEXT: u32 = OWN + 1;
@@ -196,17 +196,9 @@ features! {
         SystemArrays,
         /// A node keeps the image of its former system until a step may have changed the disks.
         IntactImages,
-        /// Conductors serve no config drives. An older one would still give its agent such a URL.
-        InlineConfigDrives,
         /// A node stores its remote disks, the WWNs of its disks, the hints and the array with
         /// which its system was written, and whether it has had an instance.
         DiskPlans,
-        /// An inspection without ports serves only the machine with the node's UUID. An older
-        /// conductor would not boot a machine again that has another one.
-        ExpectedMachines,
-        /// Each cleaning that overwrites takes software RAID apart. An older conductor could drop
-        /// the step that creates it again.
-        RaidMembers,
         /// A node stores whose data its disks hold, and they are erased between projects.
         Holders,
         /// The ramdisk images of a former project are removed, and its running agent gets no
@@ -220,8 +212,6 @@ features! {
         QuietRepetitions,
         /// An emergency stop is stored although the machine has the fence of a reboot.
         StopsInReboots,
-        /// A free machine boots its deploy agent while it waits for its turn in a deployment.
-        EarlyBoots,
     }
 }
 

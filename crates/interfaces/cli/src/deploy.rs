@@ -260,7 +260,7 @@ impl AdminClient {
         match preview
             .deploy
             .as_ref()
-            .and_then(|deploy| deploy.left_out_by_image)
+            .map(|deploy| deploy.left_out_by_image)
         {
             _ if has_machines => {}
             Some(count @ 1..) => print(&format!("`image!=` leaves out all {count} machines")),
@@ -324,7 +324,7 @@ impl AdminClient {
             let usual = wire::BulkRequest::new(select.clone());
             wire::BulkRequest {
                 digest: digest.clone(),
-                as_of: preview.as_of,
+                as_of: Some(preview.as_of),
                 failures: args.failures,
                 at_once,
                 deploy: Some(wire::DeployRequest {

@@ -352,7 +352,7 @@ impl Selection {
             return Err(ClientError::new(format!("no node matches `{select}`")));
         }
         let count = preview.matching;
-        (body.select, body.as_of) = (select, preview.as_of);
+        (body.select, body.as_of) = (select, Some(preview.as_of));
         let must_ask = !self.yes && count >= asks as usize;
         if self.dry_run || must_ask && body.edit.is_some() {
             operator

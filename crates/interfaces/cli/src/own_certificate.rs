@@ -17,9 +17,12 @@ pub(crate) fn trusting(
     name: ServerName<'static>,
 ) -> Option<ClientConfig> {
     let own = certificates(file).ok()?.into_iter().next()?;
-    let usual = WebPkiServerVerifier::builder(Arc::new(roots.clone()))
-        .build()
-        .ok()?;
+    let usual = WebPkiServerVerifier::builder_with_provider(
+        Arc::new(roots.clone()),
+        baton_config::tls::provider(),
+    )
+    .build()
+    .ok()?;
     let check =
         move |shown: &CertificateDer<'_>, chain: &[CertificateDer<'_>], now: UnixTime| match usual
             .verify_server_cert(shown, chain, &name, &[], now)
@@ -27,7 +30,7 @@ pub(crate) fn trusting(
             Err(error) if **shown != *own => Err(error),
             _ => Ok(()),
         };
-    let builder = ClientConfig::builder().dangerous();
+    let builder = baton_config::tls::client_builder(rustls::DEFAULT_VERSIONS).dangerous();
     Some(
         builder
             .with_custom_certificate_verifier(Arc::new(CheckedBy(check)))

@@ -109,7 +109,7 @@ pub struct RunArgs {
 /// all classes of characters and no character twice in a row, which some BMCs demand.
 fn generate(length: usize) -> Result<String, ClientError> {
     let alphabet = CLASSES.concat().into_bytes();
-    let source = rustls::crypto::ring::default_provider().secure_random;
+    let source = baton_config::tls::provider().secure_random;
     loop {
         let mut random = [0_u8; 64];
         let filled = source.fill(&mut random);

@@ -239,7 +239,7 @@ impl AdminClient {
         }
         let body = wire::BulkRequest {
             digest: args.confirm(self, &preview)?,
-            as_of: preview.as_of,
+            as_of: Some(preview.as_of),
             ..body()
         };
         let summary = self.follow_bulk(&path, &body, print).await?;

@@ -5,20 +5,13 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, from_value, json};
 
-const LAST_RELEASE: &str = include_str!("../../../../../tests/released/0c3b08f/responses.jsonl");
+const LAST_RELEASE: &str = include_str!("../../../../../tests/released/f422efe/responses.jsonl");
 
 /// Returns the paths and the responses that were recorded from the last release.
 fn recorded() -> impl Iterator<Item = (&'static str, Value)> {
     LAST_RELEASE
         .lines()
         .map(|line| serde_json::from_str(line).expect("JSON"))
-}
-
-fn response_of(wanted: &str) -> Value {
-    recorded()
-        .find(|(path, _)| *path == wanted)
-        .expect("recorded")
-        .1
 }
 
 /// Reads a response as the command line does, and writes it as a conductor does.
@@ -76,34 +69,15 @@ fn the_responses_of_the_last_release_are_readable_and_their_fields_still_sent() 
     }
     gone.sort();
     // The command line of the last release does not require these.
-    assert_eq!(gone, ["nodes/sim-00001.owned_by", "nodes/sim-00001.owner"]);
-}
-
-#[test]
-fn deprecated_fields_are_not_required() {
-    let without = |path: &str, names: &[&str]| {
-        let mut response = response_of(path);
-        for name in names {
-            response.as_object_mut().unwrap().remove(*name).unwrap();
-        }
-        response
-    };
     assert_eq!(
-        error_of::<Members>(without("members", &["unowned_nodes"])),
-        None
+        gone,
+        [
+            "fleet.owner",
+            "fleet.owners",
+            "members.unowned_nodes",
+            "summary.unowned"
+        ]
     );
-    assert_eq!(error_of::<Summary>(without("summary", &["unowned"])), None);
-    assert_eq!(
-        error_of::<Fleet>(without("fleet", &["owners", "owner"])),
-        None
-    );
-}
-
-#[test]
-fn the_preview_of_an_emergency_stop_is_readable_below_feature_level_4() {
-    let mut preview = response_of("bulk/off?select=*");
-    preview["as_of"] = Value::Null;
-    assert_eq!(error_of::<BulkPreview>(preview), None);
 }
 
 /// A conductor of the last release refuses a field that it does not know.

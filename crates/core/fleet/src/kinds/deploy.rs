@@ -43,7 +43,6 @@ use baton_model::hardware::{InspectInterface, PowerDriver, Provided, Slot, Valid
 use baton_model::ids::NodeId;
 use baton_model::image_facts::ImageFacts;
 use baton_model::json::Json;
-use baton_model::level::Feature;
 use baton_model::nic;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::{ProvisionState as State, Verb};
@@ -560,11 +559,10 @@ pub(crate) fn with_kept_disks(text: &str, node: &NodeRecord) -> String {
 
 /// Whether a node without a port boots from a medium, which tells the agent its node. If one of its
 /// cards is a port of another node, that is the same machine. A static address needs the MAC
-/// address of a port, and an older conductor names the node only during an inspection.
+/// address of a port.
 fn needs_no_port(state: &ClusterState, node: &NodeRecord) -> bool {
     let cards = nic::inspected_macs(state, node.id);
     boots_iso(node)
-        && state.has(Feature::ExpectedMachines)
         && nic::extra(node)["static_address"].is_null()
         && cards.iter().all(|mac| nic::node_of(state, mac).is_none())
 }

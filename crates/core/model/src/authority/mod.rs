@@ -16,11 +16,10 @@ pub(crate) mod handover;
 pub mod reserved;
 
 use crate::command::Command;
-use crate::level::Feature;
 use crate::node::record::NodeRecord;
 use crate::object::{Object, ObjectCommand};
 use crate::state::ClusterState;
-use authors::{ADDRESSES, Authors, RESCUE_KEYS, node_values, volume_values};
+use authors::{ADDRESSES, Authors, node_values, volume_values};
 use reserved::Reserved;
 
 /// Returns the node that `command` creates or edits, as it is before and after the command.
@@ -106,11 +105,7 @@ pub fn attribute(
         let before = old.map(node_values).unwrap_or_default();
         let mut after = node_values(&new);
         let is_lessee = caller == new.lessee.as_deref() && caller != new.owner.as_deref();
-        let is_recorded = |path: &str| match path.strip_prefix("driver_info/") {
-            // `apply` of an older conductor would drop these authors, and so compute other records.
-            Some(key) if RESCUE_KEYS.contains(&key) => state.has(Feature::FormerProjectRamdisks),
-            _ => is_lessee || !ADDRESSES.contains(&path),
-        };
+        let is_recorded = |path: &str| is_lessee || !ADDRESSES.contains(&path);
         // A changed value that is left out here has no author afterwards.
         after.retain(|path, value| before.get(path) == Some(&*value) || is_recorded(path));
         let authors = stored.after(&before, &after, caller);

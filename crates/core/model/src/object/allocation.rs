@@ -207,14 +207,6 @@ fn backfill(
     Ok(node)
 }
 
-impl NodeRecord {
-    /// Whether the node has an allocation that outlasts the running undeployment, because another
-    /// image follows. `apply` runs this code.
-    pub(crate) fn keeps_allocation(&self) -> bool {
-        self.allocation_uuid.is_some() && self.expects_image()
-    }
-}
-
 /// Whether an object is an allocation that has not failed.
 #[must_use]
 pub fn is_active(object: &Object) -> bool {

@@ -29,10 +29,8 @@ use axum::response::IntoResponse as _;
 use baton_fleet::backend::{Backend, Request, Response};
 use baton_fleet::kinds::emergency;
 use baton_model::command::{Command, EditNode, Reply};
-use baton_model::disks::Separation;
 use baton_model::hardware::Provided;
 use baton_model::ids::{NodeId, RequestId, WallMs, parse_uuid};
-use baton_model::level::Feature;
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::intent::EarlyBoot;
 use baton_model::node::power::PowerRequest;
@@ -474,11 +472,11 @@ impl Backend for Caller {
     }
 
     fn provided(&self) -> Provided {
-        let mut provided = self.api.options().provided;
-        if !self.admin.ports.state.read().has(Feature::Holders) {
-            provided.separation = Separation::Off;
-        }
-        provided
+        self.api.options().provided
+    }
+
+    fn deployments_max(&self) -> usize {
+        self.cluster.options().limits.concurrent_deploy as usize
     }
 
     fn request_id(&self) -> RequestId {

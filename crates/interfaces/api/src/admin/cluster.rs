@@ -130,7 +130,6 @@ pub(super) async fn members(State(admin): AdminState) -> JsonReply<wire::Members
         feature_level: state.level(),
         members,
         nodes_without_conductor: without_conductor,
-        unowned_nodes: without_conductor,
     })
 }
 
@@ -199,7 +198,6 @@ pub(super) async fn summary(State(admin): AdminState) -> JsonReply<wire::Summary
         locked: counts.locked,
         changing_power: counts.busy_power,
         without_conductor,
-        unowned: without_conductor,
         site: admin.site(),
         outbox: wire::Outbox {
             sending: admin.ports.notifier.is_sending(),

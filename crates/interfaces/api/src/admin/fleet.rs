@@ -213,8 +213,6 @@ fn columns(
     fleet.warning = warning.or_else(|| fields.warning());
     fleet.fields = fields.finish()?;
     fleet.conductors = conductors.list();
-    fleet.owners.clone_from(&fleet.conductors);
-    fleet.owner.clone_from(&fleet.conductor);
     fleet.groups = groups.list();
     fleet.racks = racks.list();
     Ok(fleet)

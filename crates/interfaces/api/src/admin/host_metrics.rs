@@ -13,7 +13,7 @@ use prometheus_client::registry::Registry;
 use rustls::client::verify_server_cert_signed_by_trust_anchor as verify;
 use rustls::pki_types::UnixTime;
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, Error, RootCertStore, ServerConfig};
+use rustls::{CertificateError, Error, RootCertStore};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -77,7 +77,7 @@ pub fn register_host_metrics(registry: &mut Registry, config: &Config) {
 
 fn has_key(file: &Path, key: &Path) -> bool {
     let pair = certificates(file).ok().zip(private_key(key).ok());
-    let server = ServerConfig::builder().with_no_client_auth();
+    let server = baton_config::tls::server_builder(rustls::DEFAULT_VERSIONS).with_no_client_auth();
     pair.is_some_and(|(chain, key)| server.with_single_cert(chain, key).is_ok())
 }
 

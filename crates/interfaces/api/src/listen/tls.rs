@@ -55,7 +55,7 @@ fn read(
         TlsMinimum::V1_2 => &[&TLS13, &TLS12],
         TlsMinimum::V1_3 => &[&TLS13],
     };
-    let mut config = ServerConfig::builder_with_protocol_versions(versions)
+    let mut config = baton_config::tls::server_builder(versions)
         .with_no_client_auth()
         .with_single_cert(certificates(chain)?, private_key(key)?)
         .map_err(|error| CertificateError::unusable(chain, error))?;

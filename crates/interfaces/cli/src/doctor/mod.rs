@@ -26,7 +26,7 @@ use hyper::Uri;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{CertificateError as Fault, Error, RootCertStore, ServerConfig};
+use rustls::{CertificateError as Fault, Error, RootCertStore};
 use serde::Serialize;
 use std::io::{self, Write as _};
 use std::net::{SocketAddr, TcpListener};
@@ -226,7 +226,7 @@ fn certificate(cert: &Path, key: &Path, ca: Option<&Path>, host: &str) -> Result
     let describe = |error: CertificateError| with_causes(&error);
     let chain = certificates(cert).map_err(describe)?;
     let private = private_key(key).map_err(describe)?;
-    ServerConfig::builder()
+    baton_config::tls::server_builder(rustls::DEFAULT_VERSIONS)
         .with_no_client_auth()
         .with_single_cert(chain.clone(), private)
         .map_err(|error| {
@@ -283,7 +283,9 @@ fn verifier(
             roots
         }
     };
-    let verifier = WebPkiServerVerifier::builder(Arc::new(roots)).build();
+    let verifier =
+        WebPkiServerVerifier::builder_with_provider(Arc::new(roots), baton_config::tls::provider())
+            .build();
     verifier.map_err(|error| error.to_string())
 }
 

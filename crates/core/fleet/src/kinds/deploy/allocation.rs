@@ -1,7 +1,6 @@
 //! Machines that an allocation has claimed. A deployment takes one that the operator names.
 
 use crate::kinds::selector_names;
-use baton_model::level::Feature;
 use baton_model::node::provision::ProvisionState::{DeployFailed, Error};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
@@ -52,10 +51,9 @@ pub fn allocations(
     select: &str,
     overwrites: bool,
 ) -> BTreeSet<Uuid> {
-    let reinstalls = overwrites && state.has(Feature::KeptAllocations);
     let taken = |node: &Arc<NodeRecord>| {
         let allocation = node.allocation_uuid?;
-        let is_reinstalled = reinstalls && (has_system(node) || is_between_images(state, node));
+        let is_reinstalled = overwrites && (has_system(node) || is_between_images(state, node));
         (is_reinstalled || selector_names(select, node)).then_some(allocation)
     };
     nodes.iter().filter_map(taken).collect()

@@ -101,7 +101,7 @@ impl Plan {
             steps = Some(keep_data::steps());
             findings.extend(keep_data::findings(state, node));
         } else if wanted.raid && keeps_root_volume {
-            steps = needed(raid::root_volume_steps(state, node), &mut findings);
+            steps = Some(raid::root_volume_steps(node));
         }
         arguments.extend(steps.map(|steps| ("deploy_steps".into(), steps.into())));
         Self {

@@ -69,7 +69,7 @@ pub fn preview(
         machines,
         warnings: warnings.collect(),
         raid: with_raid,
-        left_out_by_image: None,
+        left_out_by_image: 0,
     }
 }
 

@@ -4,12 +4,10 @@ use super::hints::hints_name_array;
 use super::keep_data::write_image_step;
 use baton_model::disks::{Effect, Fate, ROOT_VOLUME, volumes};
 use baton_model::hardware::{Provided, RaidInterface};
-use baton_model::level::Feature;
 use baton_model::machine::{BootMode, Controller};
 use baton_model::node::boot::wanted_mode;
 use baton_model::node::provision::ProvisionState::{Available, DeployFailed};
 use baton_model::node::record::NodeRecord;
-use baton_model::state::ClusterState;
 use baton_model::text::one_line;
 use serde_json::{Value, json};
 
@@ -93,18 +91,11 @@ pub(super) fn keeps_root_volume(node: &NodeRecord, arrays: Arrays) -> bool {
 
 /// Returns `deploy_steps` that write the image to the existing root volume. The conductor runs
 /// their RAID step only if the agent finds no array, as after the replacement of all members.
-pub(super) fn root_volume_steps(
-    state: &ClusterState,
-    node: &NodeRecord,
-) -> Result<Vec<Value>, String> {
-    // An older conductor would run that step in any case, or write another disk.
-    if !state.has(Feature::SystemArrays) {
-        return Err("`--raid` can keep its arrays only when all conductors are upgraded; finish the upgrade, or use `--keep-data`".to_owned());
-    }
+pub(super) fn root_volume_steps(node: &NodeRecord) -> Vec<Value> {
     let renewal = renewable(node).and_then(|wanted| steps(node, &wanted).ok());
     let mut all = renewal.unwrap_or_default();
     all.push(write_image_step(ROOT_VOLUME));
-    Ok(all)
+    all
 }
 
 /// Returns `deploy_steps` for the provision request, which create the `wanted` volumes.

@@ -16,7 +16,6 @@ use baton_fleet::places::{Widening, take_turns};
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
-use baton_model::level::Feature;
 use baton_model::machine::{BmcModel, Call, CallResponse};
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
@@ -237,7 +236,6 @@ impl Checked {
         self.wanted.checksum = image.digits.or(self.wanted.checksum);
         self.wanted.facts = image.facts;
         let state = caller.admin.ports.state.copy();
-        (self.wanted.facts.partitions_end).take_if(|_| !state.has(Feature::DiskPlans));
         let bmcs = &*caller.admin.ports.machines;
         self.wanted.unbootable = deploy::twins(&state, bmcs, &self.nodes).await;
         self.wanted.unbootable.extend(image.unbootable);

@@ -226,7 +226,7 @@ fn describe(
                 provided,
                 query.keep_data,
             );
-            preview.left_out_by_image = Some(plan.left_out.len());
+            preview.left_out_by_image = plan.left_out.len();
             preview
         }),
         effects: action.effects(
@@ -238,7 +238,7 @@ fn describe(
         ),
         refusals: action.refusals(records, &query.select, &plan.nodes, provided),
         warning: plan.warning,
-        as_of: Some(plan.confirmed.as_of),
+        as_of: plan.confirmed.as_of,
     }))
 }
 

@@ -295,16 +295,6 @@ fn a_software_raid_is_created_again_only_after_a_cleaning_and_without_a_hint() {
     };
     assert!(steps(&node, Arrays::Kept).unwrap().contains(ROOT_VOLUME));
     assert!(!steps(&node, Arrays::Erased).unwrap().contains(ROOT_VOLUME));
-    // During a rolling upgrade, the last release could run the deployment.
-    let mixed = baton_model::state::ClusterState::restore([baton_model::state::Stored::Level(
-        baton_model::level::FLOOR,
-    )]);
-    let is_refused = |arrays| {
-        Plan::new(&mixed, &node, &wanted, arrays)
-            .refusal()
-            .is_some()
-    };
-    assert!(is_refused(Arrays::Kept) && !is_refused(Arrays::Erased));
     node.properties = to_json(&json!({"root_device": {"name": "/dev/md0"}}));
     assert_eq!(steps(&node, Arrays::Kept), None);
     assert_eq!(steps(&node, Arrays::Erased), None);
