@@ -113,13 +113,14 @@ def baton_site(program: str, options: argparse.Namespace, origin: str, farm: Far
     settings = {
         "BATON__CONDUCTOR__DEPLOY_KERNEL": f"{origin}/kernel",
         "BATON__CONDUCTOR__DEPLOY_RAMDISK": f"{origin}/ramdisk",
-        "BATON__DEFAULT__FORCE_RAW_IMAGES": str(not options.qcow2).lower(),
         # As `baton setup` writes it.
         "BATON__CONDUCTOR__MAX_CONCURRENT_DEPLOY": "1250",
         "BATON__CONDUCTOR__MAX_CONCURRENT_CLEAN": "1250",
         "BATON__CONDUCTOR__AUTOMATED_CLEAN": str(options.fast_track).lower(),
         "BATON__DEPLOY__FAST_TRACK": str(options.fast_track).lower(),
     }
+    if options.stream:
+        settings["BATON__DEFAULT__FORCE_RAW_IMAGES"] = "true"
     with contextlib.ExitStack() as stack:
         with mock.patch.dict(os.environ, settings):
             cluster = stack.enter_context(Cluster(program, 0, 0, 60, options.port, CONDUCTORS))
@@ -238,7 +239,7 @@ def main() -> int:
     parser.add_argument("--models", type=int, default=4, choices=range(1, 5), help="how many models the machines have")
     parser.add_argument("--at-once", type=int, metavar="MACHINES", help="that option of `baton deploy`")
     parser.add_argument("--fast-track", action="store_true", help="free machines run the agent, as on a new site")
-    parser.add_argument("--qcow2", action="store_true", help="set force_raw_images = false")
+    parser.add_argument("--stream", action="store_true", help="set force_raw_images = true")
     parser.add_argument("--minutes", type=int, default=25, help="stop a run then, and calculate the rest")
     parser.add_argument("--port", type=int, default=7385, help="the first port of the conductors")
     options = parser.parse_args()

@@ -56,7 +56,7 @@ RESULTS: dict[str, Any] = {
         "hardware_manager_version": {"generic_hardware_manager": "1.2"},
     },
     "get_partition_uuids": {"root uuid": "0x2ea4bdf1"},
-    "get_hardware_info": {"interfaces": [], "disks": []},
+    "get_hardware_info": {"interfaces": [], "disks": [], "memory": {"total": 64 << 30, "physical_mb": 64 << 10}},
 }
 
 Work = Coroutine[Any, Any, object]

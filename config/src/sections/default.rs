@@ -119,9 +119,9 @@ section! {
     /// Vendor interface of a new node, unless the request sets one. Unset: the first enabled one
     /// that the hardware type supports.
     default_vendor_interface: Option<String> = Nothing;
-    /// Convert qcow2 images to raw on this conductor. Otherwise the machine that is deployed
-    /// converts the image, and needs memory for that.
-    force_raw_images: bool = true;
+    /// Convert each qcow2 image on a conductor, and stream the disk. Otherwise a machine with
+    /// enough memory gets the file as it is. Ironic's default is true.
+    force_raw_images: bool = false;
     /// Maximum number of images that this conductor downloads at the same time.
     image_download_concurrency: u32 = 20, range(1, 1000);
     /// CAs for the servers of images, boot files, firmware and config drives, and for the

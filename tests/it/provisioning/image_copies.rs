@@ -122,8 +122,8 @@ impl Site {
     }
 
     /// Waits until all nodes are active, and asserts that each agent has downloaded and written an
-    /// image from a conductor, of which none has another one than this.
-    fn assert_installed(&self, sha256: &str) {
+    /// image from a conductor.
+    fn await_writes(&self) {
         for count in 1..=MACHINES {
             eventually("a further active node", || {
                 let nodes = self.api("nodes?provision_state=active", "")?;
@@ -133,16 +133,27 @@ impl Site {
         for disk in self.machines("disk") {
             assert_eq!(disk["writes"], 1, "{disk}");
         }
+    }
+
+    /// Like `await_writes`, and asserts that no conductor has converted another image than this.
+    fn assert_installed(&self, sha256: &str) {
+        self.await_writes();
         // A test may have ended the first one before its conversion.
         for host in 2.min(self.conductors.len())..=self.conductors.len() {
-            let images = self.stored(host);
+            let images = eventually("the conversion", || {
+                Some(self.stored(host)).filter(|all| !all.is_empty())
+            });
             let has_content =
                 |path: &PathBuf| path.to_string_lossy().contains(&format!(".{sha256}."));
-            assert!(
-                !images.is_empty() && images.iter().all(has_content),
-                "{images:?}"
-            );
+            assert!(images.iter().all(has_content), "{images:?}");
         }
+    }
+
+    /// Whatever the records say, each agent reports 16 GiB.
+    fn record_memory(&self, mebibytes: u32) {
+        self.run(&format!(
+            "edit * --set properties/memory_mb:={mebibytes} --yes --config c1/baton.toml"
+        ));
     }
 
     /// Saves `image` as the qcow2 file `latest.qcow2`, and returns that file's SHA-256.
@@ -174,6 +185,7 @@ fn machines_get_the_verified_image_after_its_source_and_its_conductor_are_gone()
     site.api("nodes/sim-00001", owner).unwrap();
     let (image, sha256) = disk(1);
     // The command does not wait for its conversion.
+    site.record_memory(1024);
     let checksum = site.save_as_qcow2(&image);
     let url = serve(&site.path(""));
     let options = format!("--image {url}/latest.qcow2 --checksum {checksum} --detach --at-once 3");
@@ -181,17 +193,28 @@ fn machines_get_the_verified_image_after_its_source_and_its_conductor_are_gone()
     site.conductors[0].0.kill().unwrap();
     site.save_as_qcow2(&disk(2).0);
     site.assert_installed(&sha256);
-    eventually("the removal of the originals", || {
-        let mut files = (2..=3)
-            .flat_map(|host| fs::read_dir(site.path(&format!("c{host}/data/images"))).unwrap());
-        let is_original = |name: &str| name.ends_with(".qcow2.plain");
-        (!files.any(|file| is_original(&file.unwrap().file_name().to_string_lossy()))).then_some(())
-    });
     let shown = eventually("the times", || {
         let (_, shown) = outcome(&mut site.baton("rollout show 1 --config c3/baton.toml"));
         shown.contains("SLOWEST").then_some(shown)
     });
     assert!(shown.contains("cleaning"), "{shown}");
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn machines_with_enough_memory_get_the_qcow2_file_also_after_a_takeover() {
+    let mut site = Site::with_steps_of(1000, 3, "");
+    site.record_memory(16_384);
+    let checksum = site.save_as_qcow2(&disk(1).0);
+    let url = serve(&site.path(""));
+    let options = format!("--image {url}/latest.qcow2 --checksum {checksum} --detach --at-once 3");
+    succeeds(&mut site.deploy(&options));
+    site.conductors[0].0.kill().unwrap();
+    site.save_as_qcow2(&disk(2).0);
+    site.await_writes();
+    for host in 1..=3 {
+        assert_eq!(site.stored(host), [] as [PathBuf; 0], "a conversion");
+    }
 }
 
 #[test]
@@ -203,6 +226,7 @@ fn one_deployment_through_the_api_gives_all_conductors_the_image_and_they_share_
         let ramdisk = fs::File::create(site.path(&format!("c{host}/images/agent.initramfs")));
         ramdisk.unwrap().set_len(24 << 20).unwrap();
     }
+    site.record_memory(1024);
     let checksum = site.save_as_qcow2(&disk(1).0);
     let url = serve(&site.path(""));
     site.run("edit sim-00000 --set automated_clean:=false --yes --config c1/baton.toml");

@@ -454,7 +454,8 @@ impl Inner {
                 Some(DiskImage::Served(image)) => {
                     // No conductor has the id 0.
                     let all = others(self.records.state.read().conductors(), node, ConductorId(0));
-                    self.complete_later(image, all.into_iter().collect());
+                    let converts = self.converts_in_advance(&image, node);
+                    self.complete_later(image, converts, all.into_iter().collect());
                     false
                 }
                 image => image.is_none(),

@@ -213,6 +213,11 @@ features! {
         /// An emergency stop is stored although the machine has the fence of a reboot.
         StopsInReboots,
     }
+    // Since baton 0.10.0.
+    10 => {
+        /// Conductors keep a qcow2 file, and serve it to machines that have the memory for it.
+        OriginalImages,
+    }
 }
 
 impl Feature {

@@ -12,7 +12,7 @@ use baton_model::ownership::ConductorStatus;
 use baton_model::port::BoxFuture;
 use baton_model::port::provision::{FileHandler, FileRequest, FileResponse, OriginalFile};
 use futures_util::future::join_all;
-use serde_json::Map;
+use serde_json::{Map, Value};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -112,17 +112,18 @@ impl Inner {
         if self.images.find(&[&file.ready_key]).is_none() {
             let stored = self.images.copy_from(file.from, &file.key).await?;
             let image = self.images.adopt(stored, file.ready_key).await?;
-            self.complete_later(image, BTreeSet::new());
+            self.complete_later(image, true, BTreeSet::new());
         }
         Ok(())
     }
 
-    /// Has these conductors copy an image, and reserve room for the conversion of an original. The
-    /// error describes a failure.
+    /// Has these conductors copy an image. If it `converts`, they reserve room for the conversion of
+    /// an original, and get that too. The error describes a failure.
     pub(super) async fn distribute(
         self: &Arc<Self>,
         images: &Images,
         image: &Image,
+        converts: bool,
         to: &BTreeSet<ConductorId>,
     ) -> Result<(), String> {
         let Some(from) = images.peers.get().map(|peers| peers.me) else {
@@ -130,7 +131,7 @@ impl Inner {
         };
         let key = image.stored().label().key.clone();
         let others: BTreeSet<_> = to.iter().copied().filter(|to| *to != from).collect();
-        let request = if image.is_original() {
+        let request = if converts && image.is_original() {
             let ready_key = image.ready_key().into();
             FileRequest::CopyOriginal(Box::new(OriginalFile {
                 key,
@@ -145,13 +146,40 @@ impl Inner {
         failure(&responses.await, "get the image").map_or(Ok(()), Err)
     }
 
-    /// Completes a verified image in the background, and has these conductors copy it. So the
-    /// conversion overlaps the boot, and a takeover needs no further one.
-    pub(super) fn complete_later(self: &Arc<Self>, image: Image, to: BTreeSet<ConductorId>) {
-        let (this, key) = (Arc::clone(self), (image.ready_key().into(), to.clone()));
+    /// Whether the image is converted before the agent of a node has reported its memory. Unless the
+    /// records show enough, the conversion begins before an erasure, and overlaps the boot.
+    pub(super) fn converts_in_advance(&self, image: &Image, node: &NodeRecord) -> bool {
+        let mebibytes = node
+            .properties
+            .to_map()
+            .get("memory_mb")
+            .and_then(Value::as_u64);
+        let memory = mebibytes.map(|mebibytes| mebibytes.saturating_mul(1 << 20));
+        self.images.needs_conversion(image, memory)
+    }
+
+    /// Has these conductors copy a verified image in the background, so that a takeover needs no
+    /// download. If it `converts`, they get the conversion.
+    pub(super) fn complete_later(
+        self: &Arc<Self>,
+        image: Image,
+        converts: bool,
+        to: BTreeSet<ConductorId>,
+    ) {
+        let stored = image.stored();
+        let result_key = if converts {
+            image.ready_key()
+        } else {
+            &stored.label().key
+        };
+        let (this, key) = (Arc::clone(self), (result_key.into(), to.clone()));
         let work = async move {
-            let result = match Box::pin(this.images.complete(image)).await {
-                Ok(image) => this.distribute(&this.images, &image, &to).await,
+            let image = match converts {
+                true => Box::pin(this.images.complete(image)).await,
+                false => Ok(image),
+            };
+            let result = match image {
+                Ok(image) => this.distribute(&this.images, &image, false, &to).await,
                 Err(error) => Err(error.to_string()),
             };
             if let Err(error) = result {

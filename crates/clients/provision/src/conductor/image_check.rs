@@ -82,9 +82,14 @@ impl Inner {
             Some(image) => images.facts(image).await.map_err(describe)?,
             None => ImageFacts::default(),
         };
-        if let Some(image) = &image {
+        let converts = image.as_ref().is_some_and(|image| {
+            nodes
+                .iter()
+                .any(|node| self.converts_in_advance(image, node))
+        });
+        if let Some(image) = image.clone().filter(|_| converts) {
             // It begins here, before another conductor has the original and could claim it.
-            self.complete_later(image.clone(), BTreeSet::new());
+            self.complete_later(image, true, BTreeSet::new());
         }
         let checked = |digits, (unbootable, doubtful)| CheckedImage {
             digits,
@@ -123,15 +128,21 @@ impl Inner {
             let Some(image) = self.served_image(images, &node).await? else {
                 continue;
             };
-            if !is_dry_run && image.is_original() {
-                self.complete_later(image.clone(), BTreeSet::new());
+            if image.is_original() && !(converts && is_dry_run) {
+                if converts {
+                    self.complete_later(image.clone(), true, BTreeSet::new());
+                }
                 // This fails if a conductor has little room, or if the conversion was quicker.
-                if self.distribute(images, &image, &conductors).await.is_ok() {
+                if self
+                    .distribute(images, &image, converts, &conductors)
+                    .await
+                    .is_ok()
+                {
                     continue;
                 }
             }
             let image = Box::pin(images.complete(image)).await.map_err(describe)?;
-            self.distribute(images, &image, &conductors).await?;
+            self.distribute(images, &image, false, &conductors).await?;
         }
         Ok(checked(digits, without_files))
     }

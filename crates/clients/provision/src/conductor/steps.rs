@@ -311,14 +311,14 @@ impl Inner {
             StepDecision::List => return self.list(node, flow).await.map(CallResponse::Steps),
             StepDecision::Begin => {
                 let mut document = self.records.document(node);
-                let work = (flow, self.disk_work(node, flow, &name).await?);
+                let work = (flow, self.disk_work(node, flow, &name, &commands).await?);
                 self.plan_disks(node, work, &agent, &commands, &mut document)
                     .await?;
                 // Declared here, because it must live until the step is sent.
                 let mut drive: StepDrive;
                 let (step, secrets) = match (&*name, &node.interfaces.deploy) {
                     (WRITE_IMAGE, deploy) if *deploy != DeployInterface::CustomAgent => {
-                        let Some(arguments) = self.write_arguments(node).await? else {
+                        let Some(arguments) = self.write_arguments(node, &commands).await? else {
                             return Ok(CallResponse::Container);
                         };
                         drive = self.config_drive(node, &mut document).await?;
@@ -457,6 +457,25 @@ impl Inner {
         }
     }
 
+    /// Converts the image, unless the inventory among the agent's `commands` shows enough memory.
+    async fn for_machine(
+        &self,
+        node: &NodeRecord,
+        image: Image,
+        commands: &[CommandReport],
+    ) -> Result<Image, ImageError> {
+        let report = commands
+            .iter()
+            .rfind(|one| &*one.name == "get_hardware_info");
+        let inventory = report.and_then(CommandReport::inventory);
+        let memory =
+            inventory.and_then(|found| found.document.to_map().get("memory")?["total"].as_u64());
+        if !self.images.needs_conversion(&image, memory) {
+            return Ok(image);
+        }
+        Box::pin(self.images_for(node.id).complete(image)).await
+    }
+
     /// Returns what the flow writes. It has the size of the image if the next `step` or an erasure
     /// would destroy the former system for it.
     async fn disk_work(
@@ -464,6 +483,7 @@ impl Inner {
         node: &NodeRecord,
         flow: Flow,
         step: &str,
+        commands: &[CommandReport],
     ) -> Result<Work, ProvisionError> {
         let mut work = Work::of(node, flow);
         let writes_image = matches!(
@@ -474,7 +494,7 @@ impl Inner {
             && (work.erases_first || (flow, step) == (Flow::Deploy, WRITE_IMAGE))
             && let Some(DiskImage::Served(image)) = Box::pin(self.find_image(node)).await?
         {
-            let image = Box::pin(self.images_for(node.id).complete(image)).await?;
+            let image = self.for_machine(node, image, commands).await?;
             // Only a system that the work would destroy is worth reading the image's partitions.
             let has_drive = node.instance_info.summary_map().contains_key("configdrive");
             let facts = match has_drive && node.holders().has_run {
@@ -482,19 +502,23 @@ impl Inner {
                 false => None,
             };
             let with_drive = facts.and_then(|facts| facts.bytes_with_drive());
-            work.needed_bytes = with_drive.or(Some(image.bytes()));
+            work.needed_bytes = with_drive.or(Some(self.images.disk_bytes(&image).await?));
         }
         Ok(work)
     }
 
     /// Returns the arguments of the step `deploy.write_image`, once the image is ready; `None` like
     /// [`Self::find_image`].
-    async fn write_arguments(&self, node: &NodeRecord) -> Result<Option<Json>, ProvisionError> {
+    async fn write_arguments(
+        &self,
+        node: &NodeRecord,
+        commands: &[CommandReport],
+    ) -> Result<Option<Json>, ProvisionError> {
         let image = match self.find_image(node).await? {
             None => return Ok(None),
             Some(DiskImage::Direct(image)) => image,
             Some(DiskImage::Served(image)) => {
-                let image = Box::pin(self.images_for(node.id).complete(image)).await?;
+                let image = self.for_machine(node, image, commands).await?;
                 image.served_at(self.image_url(node, &image)?)
             }
         };

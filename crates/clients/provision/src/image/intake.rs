@@ -163,9 +163,8 @@ impl ImageImport {
             file: bytes,
             disk: disk.size(),
         };
-        // Only the deploy agent can convert zstd images, and only the conductor can convert images
-        // with subclusters. For all other images, `force_raw` decides.
-        let key = if disk.header.is_zstd || !self.rules.force_raw && !disk.header.is_extended {
+        // Only the deploy agent can convert zstd images.
+        let key = if disk.header.is_zstd {
             &self.key
         } else if let Some(key) = &self.source_key
             && self.store.could_reserve(sizes)

@@ -75,6 +75,9 @@ use uuid::Uuid;
 /// Maximum size of a checksum file. The checksum file of a whole Linux distribution has 100 KB.
 const LISTING_BYTES_MAX: usize = 4 << 20;
 
+/// Begins the name of a qcow2 file that can also be converted.
+pub(crate) const ORIGINAL_PREFIX: &str = "source-";
+
 /// The configured limits and options for images.
 #[derive(Clone, Debug)]
 pub struct ImageRules {
@@ -84,8 +87,8 @@ pub struct ImageRules {
     pub permitted_formats: Arc<[Box<str>]>,
     /// `[agent]allow_md5_checksum`.
     pub allow_md5: bool,
-    /// `[DEFAULT]force_raw_images`: whether qcow2 images are converted to raw on the conductor.
-    /// Otherwise the agent converts them in the machine's memory.
+    /// `[DEFAULT]force_raw_images`: whether qcow2 images are converted also for machines that have
+    /// the memory to do it themselves.
     pub force_raw: bool,
     /// `image_size_max`: maximum size of an image, and of the disk in it.
     pub bytes_max: u64,
@@ -138,7 +141,7 @@ pub struct Image {
     stored: Arc<Stored>,
     name: Box<str>,
     layout: Option<Layout>,
-    /// Set if `stored` is a qcow2 file that still has to be converted.
+    /// Set if `stored` is a qcow2 file that can be converted.
     conversion: Option<original::Conversion>,
 }
 
@@ -149,7 +152,7 @@ impl Image {
         converted.unwrap_or(&self.stored.label().key)
     }
 
-    /// Whether the image still has to be converted.
+    /// Whether this is the verified qcow2 file, and not its conversion.
     pub(crate) const fn is_original(&self) -> bool {
         self.conversion.is_some()
     }
@@ -178,8 +181,13 @@ impl Image {
     /// Returns the name of the image in download URLs. Unlike the key in the store, this name does
     /// not depend on the `Scope`.
     #[must_use]
-    pub fn key(&self) -> &str {
-        &self.name
+    pub fn key(&self) -> String {
+        let prefix = if self.is_original() {
+            ORIGINAL_PREFIX
+        } else {
+            ""
+        };
+        format!("{prefix}{}", self.name)
     }
 
     /// SHA-256 of the content after the agent has decompressed it.
@@ -337,6 +345,19 @@ impl Images {
         };
         self.blocking(move |_| facts::of_stored(&stored).map_err(refused))
             .await
+    }
+
+    /// Returns the size of the disk in an image.
+    pub(crate) async fn disk_bytes(&self, image: &Image) -> Result<u64, ImageError> {
+        let stored = image.stored();
+        if stored.label().coding == Coding::Gzip {
+            return Ok(image.bytes());
+        }
+        self.blocking(move |this| {
+            let disk = qcow2::Qcow2::open(stored.reader(0), this.rules.bytes_max);
+            disk.map(|disk| disk.size()).map_err(not_stored)
+        })
+        .await
     }
 
     /// Returns the path of a node's image, if it is a local file.

@@ -2,7 +2,7 @@
 //!
 //! The first part does all that can refuse the image. It usually ends with the file for the agents.
 //! For a qcow2 image, it ends with the verified *original* and with room for its conversion. The
-//! second part, in `original.rs`, converts that while the machines boot.
+//! second part, in `original.rs`, converts that for the machines that cannot take it.
 //!
 //! Each part first looks for its result at the other conductors, and under the keys that all scopes
 //! share.
@@ -14,7 +14,7 @@ use super::intake::{self, ImageImport};
 use super::progress::{Meter, observe};
 use super::scope::Scope;
 use super::spec::{ChecksumSource, ImageSource, ImageSpec};
-use super::{Image, Images, local, name_of, truncation, unreadable};
+use super::{Image, Images, ORIGINAL_PREFIX, local, name_of, truncation, unreadable};
 use crate::need::while_needed;
 use crate::signing::sha256_hex;
 use crate::store::Stored;
@@ -45,7 +45,7 @@ impl Keys {
     fn new(name: &str, scope: &Scope) -> Self {
         Self {
             ready: scope.key(name),
-            source: scope.key(&format!("source-{name}")),
+            source: scope.key(&format!("{ORIGINAL_PREFIX}{name}")),
         }
     }
 
@@ -95,7 +95,7 @@ impl Images {
                 return Err(invalid("image_checksum", "it is missing"));
             }
         };
-        let name = self.name(identity, spec.image_type);
+        let name = Self::name(identity, spec.image_type);
         let keys = Keys::new(&name, scope);
         // Two different files can be made to have the same MD5.
         let is_unique = expected.iter().any(|sum| sum.algorithm != Algorithm::Md5);
@@ -106,6 +106,10 @@ impl Images {
         };
         let (server, format) = (server_of(spec), spec.format.clone());
         let stored = self.join(&keys.both(), &server, format, import).await?;
+        let original = self
+            .find(&[&keys.source])
+            .filter(|_| self.serves_originals());
+        let stored = original.unwrap_or(stored);
         // The image could have been imported for another request, which declared the right format.
         let format = Format::of_name(&stored.label().kind).unwrap_or(Format::Mbr);
         let (declared, permitted) = (spec.format.as_deref(), &self.rules.permitted_formats);
@@ -132,18 +136,12 @@ impl Images {
     }
 
     /// Returns the name of an image in URLs, from which its keys are derived.
-    pub(super) fn name(&self, identity: String, image_type: ImageType) -> Box<str> {
+    pub(super) fn name(identity: String, image_type: ImageType) -> Box<str> {
         // An image that was validated as a whole disk must not be reused as a partition image, or
         // vice versa.
-        let name = match image_type {
-            ImageType::WholeDisk => identity,
-            ImageType::Partition => format!("part-{identity}"),
-        };
-        // After a change of `force_raw`, the store can hold both the converted and the original
-        // image.
-        match self.rules.force_raw {
-            true => name.into(),
-            false => format!("original-{name}").into(),
+        match image_type {
+            ImageType::WholeDisk => identity.into(),
+            ImageType::Partition => format!("part-{identity}").into(),
         }
     }
 

@@ -32,7 +32,7 @@ pub(crate) use loader::HttpLoader;
 use crate::boot::{BootError, BootImage, BootPreparer, FIRST_SCRIPT, NOTHING_TO_BOOT, Parameters};
 use crate::config_drive::ConfigDrive;
 use crate::flight::Flights;
-use crate::image::{Image, ImageError, Images};
+use crate::image::{Image, ImageError, Images, ORIGINAL_PREFIX};
 use crate::iso::Extents;
 use crate::need::while_needed;
 use crate::store::{Coding, Stored};
@@ -165,7 +165,7 @@ pub struct Files {
     /// Running image preparations (download, verification, compression), indexed by the access key
     /// of the attempt and not by node. A preparation can outlast its deployment, and the node's
     /// next deployment must not reuse that preparation.
-    preparations: Flights<Box<str>, Option<Result<Image, ImageError>>>,
+    preparations: Flights<(Box<str>, bool), Option<Result<Image, ImageError>>>,
     checksums: firmware::Checksums,
     /// Each running download of a ramdisk has a clone.
     ramdisks: Arc<()>,
@@ -237,7 +237,7 @@ impl Files {
             Item::ConfigDrive => String::new(),
             Item::Image => format!(
                 "/{node}/{agent_key}/images/{}",
-                image.map_or("", Image::key)
+                image.map(Image::key).unwrap_or_default()
             ),
         }
     }
@@ -357,7 +357,9 @@ impl Files {
             }
             (["images", name], _) if is_agent => {
                 let record = self.attempts.record(node).ok_or_else(gone)?;
-                let image = self.image(&attempt, record).await?;
+                let image = self
+                    .image(&attempt, record, name.starts_with(ORIGINAL_PREFIX))
+                    .await?;
                 // The image's name in Glance or its registry tag now refers to a different image
                 // than when the agent got this URL. The 404 fails the agent's step that writes the
                 // image, and the conductor then starts that step again.
@@ -443,15 +445,25 @@ impl Files {
     /// reach a conductor that does not manage the node and has to download the image first. That
     /// download continues if the agent disconnects, because the agent will retry. It ends with the
     /// attempt.
-    async fn image(&self, attempt: &Attempt, node: Arc<NodeRecord>) -> Result<Image, Refusal> {
-        let preparation = self.preparations.spawn(attempt.key.clone(), || {
-            let (images, attempts) = (self.images.clone(), Arc::clone(&self.attempts));
-            let key = attempt.key.clone();
-            Box::pin(async move {
-                let is_current = || attempts.is_current(node.id, &key);
-                while_needed(is_current, images.prepare(&node)).await
-            })
-        });
+    async fn image(
+        &self,
+        attempt: &Attempt,
+        node: Arc<NodeRecord>,
+        is_original: bool,
+    ) -> Result<Image, Refusal> {
+        let preparation = self
+            .preparations
+            .spawn((attempt.key.clone(), is_original), || {
+                let (images, attempts) = (self.images.clone(), Arc::clone(&self.attempts));
+                let key = attempt.key.clone();
+                Box::pin(async move {
+                    let is_current = || attempts.is_current(node.id, &key);
+                    match is_original {
+                        true => while_needed(is_current, images.verify(&node)).await,
+                        false => while_needed(is_current, images.prepare(&node)).await,
+                    }
+                })
+            });
         let image = preparation.await.ok_or_else(gone)?;
         image.map_err(|error| Refusal(StatusCode::BAD_GATEWAY, error.to_string()))
     }

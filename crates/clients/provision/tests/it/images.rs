@@ -450,6 +450,47 @@ async fn a_qcow2_image_is_refused_before_its_conversion_and_converted_once_for_a
 }
 
 #[tokio::test]
+#[ignore = "needs programs"]
+async fn a_qcow2_file_stays_beside_its_conversion_and_goes_only_to_machines_that_can_take_it() {
+    let rig = Fixture::new(short_timeouts());
+    let dir = rig.dir.path();
+    std::fs::write(dir.join("raw"), disk()).unwrap();
+    let rules = ImageRules {
+        allowed_paths: vec![dir.to_owned()],
+        force_raw: false,
+        ..ImageRules::default()
+    };
+    let registries = Registries::new(&rig.config.oci, short_timeouts()).unwrap();
+    let images = Images::new(rig.web.clone(), None, registries, rig.store.clone(), rules);
+    for (name, options, suits_agent) in [
+        ("usual", "", true),
+        ("subclusters", "-o extended_l2=on", false),
+    ] {
+        let file = sh(
+            dir,
+            &format!("qemu-img convert -O qcow2 {options} raw {name} && cat {name}"),
+        );
+        let node = node(&json!({"image_source": format!("file://{}/{name}", dir.display())}));
+        let original = images.verify(&node).await.unwrap();
+        for (memory, fits) in [(Some(8 << 30), true), (Some(4 << 30), false), (None, false)] {
+            assert_eq!(
+                images.needs_conversion(&original, memory),
+                !(fits && suits_agent)
+            );
+            assert!(
+                rig.images.needs_conversion(&original, memory),
+                "force_raw_images"
+            );
+        }
+        let converted = images.complete(original.clone()).await.unwrap();
+        assert_eq!(converted.sha256(), sha256(&disk()));
+        assert_ne!(converted.key(), original.key());
+        let again = images.verify(&node).await.unwrap();
+        assert_eq!(again.sha256() == sha256(&file), suits_agent, "{name}");
+    }
+}
+
+#[tokio::test]
 async fn a_checksum_is_found_beside_an_image() {
     let sum = sha256(&disk());
     let list = format!("{}  other.raw\n{sum} *a.raw\n", "0".repeat(64));
