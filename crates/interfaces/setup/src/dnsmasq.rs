@@ -319,7 +319,6 @@ fn leases(site: &Site, network: &Network, pool: &DhcpPool, relayed: u32) -> (Str
     let mut lines = format!(
         "# Other conductors lease the rest of the range. Never set `dhcp-authoritative`: this server\n\
          # would then refuse their leases.\n\
-         dhcp-range={first},{last},{mask},12h\n\
          dhcp-lease-max={total}\n\
          # Firmware, iPXE and Linux send different client ids, and would take three addresses.\n\
          dhcp-ignore-clid\n\
@@ -347,6 +346,8 @@ fn leases(site: &Site, network: &Network, pool: &DhcpPool, relayed: u32) -> (Str
             block.end()
         );
     }
+    // dnsmasq logs the last range first.
+    lines += &format!("# The whole range.\ndhcp-range={first},{last},{mask},12h\n");
     for (is_missing, what, option) in [
         (gateway.is_none(), "router", "--gateway"),
         (site.dns.is_empty(), "name server", "--dns"),
