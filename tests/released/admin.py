@@ -8,11 +8,6 @@ from typing import Any
 from records import Api
 
 
-def without_newer_fields(rollout: dict[str, Any]) -> dict[str, Any]:
-    """No release with stored data has shown these fields."""
-    return {key: value for key, value in rollout.items() if key not in ("deployment", "skipped")}
-
-
 def get(path: str) -> Any:
     return Api(sys.argv[1]).ask("GET", f"/admin/v1/{path}")
 
@@ -23,6 +18,6 @@ if __name__ == "__main__":
         "racks": {name: get(f"nodes/{name}")["rack"] for name in names},
         "hold": get("corrections")["hold"],
         "held": get("nodes/sim-00006")["held"],
-        "rollouts": [without_newer_fields(one) for one in get("rollouts")["rollouts"]],
+        "rollouts": get("rollouts")["rollouts"],
     }
     json.dump(shown, sys.stdout, indent=1, sort_keys=True)

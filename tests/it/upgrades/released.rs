@@ -71,6 +71,15 @@ fn run_script(script: &str, port: u16) -> Value {
     serde_json::from_slice(&shown.stdout).expect("JSON")
 }
 
+/// Removes the fields of rollouts that 0.9.0 has added.
+fn remove_newer_fields(shown: &mut Value) {
+    let rollouts = shown.get_mut("rollouts").and_then(Value::as_array_mut);
+    for rollout in rollouts.into_iter().flatten() {
+        let fields = rollout.as_object_mut().expect("an object");
+        fields.retain(|key, _| !["deployment", "skipped"].contains(&key.as_str()));
+    }
+}
+
 /// Compares all records. Those of the kinds in `cleared` must be absent.
 fn check(version: &Path, conductor: &Conductor, cleared: &[&str]) {
     eventually("the conductor to respond", || conductor.nodes());
@@ -80,7 +89,10 @@ fn check(version: &Path, conductor: &Conductor, cleared: &[&str]) {
         }
         let expected = std::fs::read(version.join(file)).expect("readable");
         let expected: Value = serde_json::from_slice(&expected).expect("JSON");
-        let shown = run_script(script, conductor.endpoint.port + offset);
+        let mut shown = run_script(script, conductor.endpoint.port + offset);
+        if OLDER.iter().any(|name| version.ends_with(name)) {
+            remove_newer_fields(&mut shown);
+        }
         for (kind, records) in expected.as_object().expect("an object") {
             let records = if cleared.contains(&kind.as_str()) {
                 &Value::Null
