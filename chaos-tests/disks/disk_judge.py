@@ -174,6 +174,11 @@ class Judge:
         is_known = work.reinstalls and self.has_deployed and self.is_present(self.system)
         return self.system if is_known and not follows_hint else None
 
+    def has_lost_system(self, work: Work) -> bool:
+        """Whether a reinstallation lacks the recorded volume, and no new hint names another one."""
+        has_new_hint = self.hinted is not None and self.hinted != self.hinted_at_deployment
+        return work.reinstalls and self.has_deployed and not self.is_present(self.system) and not has_new_hint
+
     def check_loss(self, work: Work, data: Data, volume: Volume) -> None:
         details, disks = f"{data.label} on {volume.label}", volume.disks()
         if disks & self.shared:
@@ -197,6 +202,8 @@ class Judge:
             pass
         elif work.keeps_data:
             self.violate("kept: --keep-data has guessed, and has written a data disk", details)
+        elif self.has_lost_system(work) and not disks <= self.new:
+            self.violate("kept: a rebuild has written a data disk, because that of the system is gone", details)
         else:
             self.excuse("a rebuild without a recorded disk chooses as Ironic does")
 
@@ -355,6 +362,9 @@ class Judge:
             "the hint names no disk of the machine": chooses and self.has_wrong_hint(),
             "no disk can take an image": work.writes_image and not usable,
             "--keep-data knows no disk of the system": work.keeps_data and chooses and not self.hinted,
+            # A failed deployment has seen the new disks too.
+            "the disk of the system is gone, and not exactly one disk is new": self.has_lost_system(work)
+            and (sum(disk.is_local and disk in self.new for disk in usable) != 1 or self.state == "deploy failed"),
             "a system without a record may be on a kept LUN": work.reinstalls
             and not self.has_deployed
             and not self.hinted

@@ -217,6 +217,8 @@ features! {
     10 => {
         /// Conductors keep a qcow2 file, and serve it to machines that have the memory for it.
         OriginalImages,
+        /// A running instance that loses its project keeps that holder.
+        KeptHolders,
     }
 }
 

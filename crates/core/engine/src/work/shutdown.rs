@@ -10,9 +10,11 @@ use baton_model::node::ramdisk::{self, Ramdisk};
 use baton_model::node::steps::is_manual;
 use std::time::Duration;
 
-/// How long a system gets to shut down. Most need seconds, and a system that hangs delays its
-/// rescue by this time. Nova waits as long (`shutdown_timeout`).
-const SHUTDOWN_LIMIT: Duration = Duration::from_secs(60);
+/// How long a system gets to shut down. Most need seconds, but systemd gives each service 90 s.
+const SHUTDOWN_LIMIT: Duration = Duration::from_secs(180);
+
+/// The same before a rescue, whose system often hangs. Nova waits as long (`shutdown_timeout`).
+const RESCUE_SHUTDOWN_LIMIT: Duration = Duration::from_secs(60);
 
 /// Returns the shutdown before a restart, if the work keeps the data of an instance.
 pub(super) fn of_instance(view: NodeView<'_>) -> Option<Action> {
@@ -47,7 +49,11 @@ fn of_system(view: NodeView<'_>) -> Option<Action> {
     let node = view.node;
     let runs_ramdisk = node.unfinished.ramdisk
         || Ramdisk::of(node).is_some_and(|one| one.url.is_some() || one.follows_ramdisk());
-    let limit = SHUTDOWN_LIMIT.min(view.context.settings.soft_timeout);
+    let limit = match ramdisk::boots_rescue_ramdisk(node) {
+        true => RESCUE_SHUTDOWN_LIMIT,
+        false => SHUTDOWN_LIMIT,
+    };
+    let limit = limit.min(view.context.settings.soft_timeout);
     (PowerDriver::of(node).has_bmc() && !node.disable_power_off && !runs_ramdisk)
         .then_some(Action::ShutDown(limit))
 }

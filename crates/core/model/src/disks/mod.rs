@@ -38,4 +38,4 @@ pub use software_raid::{
     is_software_raid, software_raid, volumes, with_members, with_software_raid,
 };
 pub use steps::{APPLY_RAID, CREATE_RAID, CleaningSteps, DELETE_RAID, ERASE_PRIORITY, Separation};
-pub use system::NoSystemDisk;
+pub use system::{NoSystemDisk, replacement_disk};

@@ -12,7 +12,7 @@ use super::root_volume::{
 };
 use super::skipped::{added_hints, skipped_arrays};
 use super::software_raid::{is_software, may_name, volumes};
-use super::system::{NAME_A_DISK, NoSystemDisk, find_system_disk, rebuild_disk};
+use super::system::{NAME_A_DISK, NoSystemDisk, find_system_disk, lost_disk, rebuild_disk};
 use crate::hardware::DeployInterface;
 use crate::hardware::root_device::choice::{Choice, Hints, choose, has_other_link, matches};
 use crate::machine::{DISK_BYTES_MIN, Flow};
@@ -70,9 +70,14 @@ impl Work {
         let progress = Progress::of(node, flow);
         let (begun, later) = progress.split();
         let steps = Vec::from_iter(begun.iter().chain(later));
+        Self::of_steps(node, &steps, progress.index().unwrap_or_default())
+    }
+
+    /// Like [`Self::of`], for a deployment with these `steps` that has reached the one at `running`.
+    #[must_use]
+    pub fn of_steps(node: &NodeRecord, steps: &[&Value], running: usize) -> Self {
         let install = steps.iter().position(|step| installs(step));
         let preparing = &steps[..install.unwrap_or(steps.len())];
-        let running = progress.index().unwrap_or_default();
         let (done, to_do) = preparing.split_at(running.min(preparing.len()));
         let has_argument = |key: &str| steps.iter().any(|step| step["args"][key] == true);
         // The steps around an erasure bring the same arrays back.
@@ -223,7 +228,14 @@ fn known_disk<'a>(
     match work.target {
         Target::Nothing => Ok(None),
         Target::NextBoot => Ok(root_volume()),
-        Target::Usual => Ok(rebuild_disk(node, inventory).or_else(root_volume)),
+        Target::Usual => {
+            let disk = rebuild_disk(node, inventory).or_else(root_volume);
+            // The agent would take a disk with data.
+            match lost_disk(node, inventory).filter(|_| disk.is_none()) {
+                Some(lost) => Err(Stop::SystemDisk(NoSystemDisk::Gone(lost.disk.clone()))),
+                None => Ok(disk),
+            }
+        }
         Target::AfterRaid => Ok(disk_after_raid(node, inventory).or_else(root_volume)),
         Target::SystemDisk => match find_system_disk(node, inventory, inspected) {
             Err(cause) if cause != NoSystemDisk::Unrecorded && !inventory["disks"].is_array() => {

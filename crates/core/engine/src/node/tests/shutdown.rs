@@ -110,9 +110,9 @@ fn no_machine_is_shut_down_that_is_off_or_must_stay_on_or_runs_a_ramdisk() {
 }
 
 #[test]
-fn a_system_that_hangs_loses_its_power_after_a_minute() {
+fn a_system_that_hangs_loses_its_power_after_three_minutes() {
     let mut world = hanging();
-    world.advance(29 * SECOND);
+    world.advance(149 * SECOND);
     assert_eq!(world.power_commands(), [SOFT_OFF]);
     world.obeys = true;
     world.advance(5 * SECOND);

@@ -4,11 +4,11 @@
 use super::catalog::is_agent_defined;
 use baton_model::command::NodeChange;
 use baton_model::disks::{
-    APPLY_RAID, CREATE_RAID, DELETE_RAID, DiskPlan, NEXT_IMAGE, ROOT_VOLUME, Work,
+    APPLY_RAID, CREATE_RAID, DELETE_RAID, DiskPlan, NEXT_IMAGE, ROOT_VOLUME, Target, Work,
 };
 use baton_model::disks::{
-    arrays, has_room_for_root_volume, has_skipped_disks, is_software_raid, skipped_arrays,
-    without_kept_members,
+    arrays, has_room_for_root_volume, has_skipped_disks, is_software_raid, replacement_disk,
+    skipped_arrays, without_kept_members,
 };
 use baton_model::json::Json;
 use baton_model::machine::{AgentSteps, Flow};
@@ -33,7 +33,7 @@ pub(in crate::work) fn note_next_image(
 }
 
 /// Fits the `steps` of a flow to what the agent has `found`, and returns the changes that record
-/// the kept disks.
+/// the kept disks, and the replacement of the system's disk.
 ///
 /// # Errors
 /// Why no step may run.
@@ -54,6 +54,13 @@ pub(in crate::work) fn fit(
     let done = progress.index().unwrap_or_default().min(steps.len());
     let inventory = Value::Object(found.inventory.to_map());
     *steps = sparing_arrays(&node, std::mem::take(steps), done, &inventory);
+    // Later, the known disks are those of this boot, and no disk is new any more.
+    if flow == Flow::Deploy
+        && Work::of_steps(&node, &Vec::from_iter(steps.iter()), done).target == Target::Usual
+        && let Some(disk) = replacement_disk(&node, &inventory)
+    {
+        changes.push(NodeChange::SystemDisk(Some(Box::new(disk))));
+    }
 
     // A site's own RAID steps can be for a controller, which has no remote disks.
     let has_controller = found.has_own_raid_steps

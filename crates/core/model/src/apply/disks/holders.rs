@@ -174,8 +174,9 @@ impl NodeRecord {
         });
     }
 
-    /// Updates the holders after the record has changed from `old`.
-    pub(crate) fn follow_holders(&mut self, old: &Self) {
+    /// Updates the holders after the record has changed from `old`. With `keeps_project`, a running
+    /// instance moves only to another project: a lease can end before its instance.
+    pub(crate) fn follow_holders(&mut self, old: &Self, keeps_project: bool) {
         let (mut holders, state) = (self.holders().clone(), self.provision_state);
         if old.holders().instance.is_none() && holders.instance.is_none() {
             let before = old.present_holders();
@@ -190,7 +191,8 @@ impl NodeRecord {
             || old.deploy_step != self.deploy_step && copies::installs_system(self);
         if self.runs_image() || is_deploying && old.runs_image() {
             // A running instance takes its data to another project.
-            if is_changed && uses_disks(self) {
+            let stays = keeps_project && holders.has_run && Holder::of(self) == Holder::Operator;
+            if is_changed && uses_disks(self) && !stays {
                 // So it does with what earlier instances of its holder have left.
                 let moved = holders
                     .instance

@@ -71,7 +71,7 @@ fn work(target: Target) -> Work {
 }
 
 #[test]
-fn a_rebuild_writes_the_recorded_disk_unless_it_is_gone_or_a_new_hint_names_another() {
+fn a_rebuild_writes_only_the_recorded_disk_unless_a_new_hint_names_another() {
     let [none, first, second] = [
         json!({}),
         json!({"name": "/dev/sda"}),
@@ -92,7 +92,9 @@ fn a_rebuild_writes_the_recorded_disk_unless_it_is_gone_or_a_new_hint_names_anot
         (None, &first, swapped, "sdb"),
         (None, &second, same, "agent"),
         (None, &data, same, "agent"),
-        (Some(&none), &none, "sda:NEW:9", "agent"),
+        (Some(&none), &none, "sda:B:9", "uncertain"),
+        (Some(&size), &size, "sda:B:9", "uncertain"),
+        (Some(&none), &data, "sda:B:9", "agent"),
         (Some(&none), &none, "", "agent"),
     ] {
         let mut node = node(1, former.unwrap_or(&none));
@@ -103,6 +105,35 @@ fn a_rebuild_writes_the_recorded_disk_unless_it_is_gone_or_a_new_hint_names_anot
         node.properties = to_json(&json!({"root_device": hints}));
         let found = outcome(&node, work(Target::Usual), today, "");
         assert_eq!(found, expected, "{former:?} {hints} {today}");
+    }
+}
+
+#[test]
+fn only_a_single_new_local_disk_replaces_that_of_the_system() {
+    let before = "sda:ROOT:9 sdb:DATA:90";
+    for (hints, today, expected) in [
+        (json!({}), "sda:DATA:90 sdb:NEW:900", Some("NEW")),
+        (json!({}), "sda:DATA:90", None),
+        (json!({}), "sda:DATA:90 sdb:LUN:9 sdc:STICK:1", None),
+        (json!({}), "sda:DATA:90 sdb:NEW:9 sdc:MORE:900", None),
+        (
+            json!({"size": "<= 10"}),
+            "sda:DATA:90 sdb:NEW:9 sdc:MORE:900",
+            Some("NEW"),
+        ),
+        (json!({}), "sda:ROOT:9 sdb:NEW:9", None),
+    ] {
+        let mut node = node(1, &hints);
+        record_first(&mut node, before);
+        node.note_system_hints();
+        let known = crate::disks::counted(&node, &inventory(before));
+        node.edit_disks(|disks| disks.known = known);
+        let found = crate::disks::replacement_disk(&node, &inventory(today));
+        assert_eq!(
+            found.as_ref().map(|one| &*one.disk.serial),
+            expected,
+            "{today}"
+        );
     }
 }
 
@@ -537,6 +568,7 @@ fn without_a_hint_or_a_system_the_image_goes_to_the_root_volume() {
         // The small disk of a system was replaced.
         record_first(&mut node, "sdc:GONE:100");
         node.edit_disks(|disks| disks.instances = Instances::Present);
-        assert_eq!(outcome(&node, work(Target::Usual), &today, ""), "agent");
+        let found = outcome(&node, work(Target::Usual), &today, "");
+        assert_eq!(found, "uncertain", "no disk is recorded as its replacement");
     }
 }

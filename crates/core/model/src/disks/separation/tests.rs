@@ -14,7 +14,7 @@ use serde_json::json;
 fn change(node: &mut NodeRecord, edit: impl FnOnce(&mut NodeRecord)) {
     let old = node.clone();
     edit(node);
-    node.follow_holders(&old);
+    node.follow_holders(&old, true);
 }
 
 fn enter(node: &mut NodeRecord, states: &[ProvisionState]) {
@@ -292,4 +292,20 @@ fn a_shared_disk_keeps_its_holder_until_it_is_erased() {
 
     erase(&mut node, &inventory("ABCL"));
     assert!(node.holders().is_empty());
+}
+
+#[test]
+fn the_data_stays_a_projects_if_its_lease_ends_before_its_instance() {
+    for states in [&[][..], &[Deploying, Active], &[Deploying, DeployFailed]] {
+        let mut node = active("red");
+        let red = Holder::of(&node);
+        lend(&mut node, "");
+        enter(&mut node, states);
+        enter(&mut node, &[Deleting, Cleaning]);
+        assert_eq!(
+            Occasion::Release.foreign_data(&node, Separation::On),
+            Some(red),
+            "{states:?}"
+        );
+    }
 }
