@@ -52,14 +52,18 @@ impl Conversation<'_> {
     }
 
     /// Returns the paths of the members on all pages; malformed entries are skipped. If the BMC
-    /// refuses a link to its own page, the first page counts.
+    /// refuses a link to its own page, or the first page has all that it counts, that page is all.
     pub(super) async fn members(&mut self, collection: &Value) -> Result<Vec<Uri>, BmcError> {
+        let first_page = decode::members(collection);
         if decode::next_page(collection, "Members").is_none() {
-            return Ok(decode::members(collection));
+            return Ok(first_page);
         }
         let pages = Box::pin(self.read_pages(collection, "Members", decode::MEMBERS_MAX));
         let listing = match pages.await {
-            Err(BmcError::Declined { .. }) => return Ok(decode::members(collection)),
+            Err(BmcError::Declined { .. }) => return Ok(first_page),
+            Err(_) if collection["Members@odata.count"] == first_page.len() => {
+                return Ok(first_page);
+            }
             listing => listing?,
         };
         let mut seen = HashSet::new();

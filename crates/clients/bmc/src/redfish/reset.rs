@@ -138,15 +138,19 @@ impl Conversation<'_> {
         response: &HttpResponse,
     ) -> Result<ResetOutcome, BmcError> {
         let message = decode::error_message(&response.body);
+        let is_conflict =
+            [StatusCode::BAD_REQUEST, StatusCode::CONFLICT].contains(&response.status);
         if has_target_state(action) {
             let reading = self.read_power().await?.power;
             let says_so =
                 reading == PowerReading::Unknown && reports_target_state(action, &message);
-            if reaches(action, reading) || says_so {
+            // After a server error, a transition can be a shutdown that hangs.
+            let is_final = matches!(reading, PowerReading::On | PowerReading::Off);
+            if reaches(action, reading) && (is_conflict || is_final) || says_so {
                 return Ok(ResetOutcome::Done);
             }
         }
-        if ![StatusCode::BAD_REQUEST, StatusCode::CONFLICT].contains(&response.status) {
+        if !is_conflict {
             self.check_change(response).map(|()| ResetOutcome::Done)
         } else if Vendor::means_busy(&message) {
             Err(self.busy(response))

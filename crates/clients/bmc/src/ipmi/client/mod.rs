@@ -277,6 +277,8 @@ impl IpmiClient {
                 .await
             {
                 Ok(_) | Err(BmcError::Unsupported { .. } | BmcError::Declined { .. }) => {}
+                // A BMC that is really busy says so again at the flags.
+                Err(BmcError::Busy { .. }) if matches!(option, BootOption::Unhandled) => {}
                 Err(error) => return Err(error),
             }
         }

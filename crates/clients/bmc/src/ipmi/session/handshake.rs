@@ -402,6 +402,10 @@ impl Handshake {
             }
             Err(_) if is_repeated => return Err(Discard::Unexpected),
             Ok(granted) => granted,
+            // The role may have only the suite for which the BMC was full.
+            Err(status @ RmcpStatus::INVALID_ROLE) if self.was_busy() => {
+                return Ok(self.fail_negotiation(status, errors));
+            }
             Err(status) => return Ok(rejected("RAKP 2", status, errors)),
         };
         // Some firmware grants suite 17, and cannot compute its codes (xcat-core issue 7512).

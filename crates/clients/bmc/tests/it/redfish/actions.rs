@@ -212,6 +212,20 @@ async fn without_allowed_values_unknown_words_are_replaced() {
 }
 
 #[tokio::test]
+async fn after_a_server_error_only_the_final_state_counts() {
+    for (power, is_done) in [("Off", true), ("PoweringOff", false)] {
+        let bmc = FakeBmc::new();
+        bmc.state().power = json!(power);
+        bmc.state().reset_response = Some((500, error_body("X.1.0.Whatever", "no")));
+        assert_eq!(
+            run(&bmc, PowerAction::Off).await.0.is_ok(),
+            is_done,
+            "{power}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_machine_that_is_there_already_is_no_failure() {
     for status in [400, 409] {
         let bmc = FakeBmc::new();
