@@ -117,8 +117,8 @@ impl Inner {
         Ok(())
     }
 
-    /// Has these conductors copy an image. If it `converts`, they reserve room for the conversion of
-    /// an original, and get that too. The error describes a failure.
+    /// Has these conductors copy an image. If it `converts`, they reserve room for the conversion
+    /// of an original, and get that too. The error describes a failure.
     pub(super) async fn distribute(
         self: &Arc<Self>,
         images: &Images,
@@ -146,8 +146,8 @@ impl Inner {
         failure(&responses.await, "get the image").map_or(Ok(()), Err)
     }
 
-    /// Whether the image is converted before the agent of a node has reported its memory. Unless the
-    /// records show enough, the conversion begins before an erasure, and overlaps the boot.
+    /// Whether the image is converted before the agent of a node has reported its memory. Unless
+    /// the records show enough, the conversion begins before an erasure, and overlaps the boot.
     pub(super) fn converts_in_advance(&self, image: &Image, node: &NodeRecord) -> bool {
         let mebibytes = node
             .properties

@@ -125,7 +125,7 @@ impl Files {
                 let expected = download.length.unwrap_or(u64::MAX).min(BYTES_MAX as u64);
                 let mebibytes = u32::try_from(expected.div_ceil(1 << 20)).unwrap_or(u32::MAX);
                 let permit = Arc::clone(&self.drive_room).acquire_many_owned(mebibytes);
-                *room = permit.await.ok();
+                *room = download.pause_for(permit).await.ok();
             }
             all.extend_from_slice(&piece);
         }

@@ -66,6 +66,14 @@ impl Download {
         }
     }
 
+    /// Waits for `other`. That time does not count against the speed of the download.
+    pub(crate) async fn pause_for<T>(&mut self, other: impl Future<Output = T>) -> T {
+        let paused = Instant::now();
+        let result = other.await;
+        self.begun += paused.elapsed();
+        result
+    }
+
     /// Returns the next chunk of the file, or `None` at its end.
     pub async fn next(&mut self) -> Result<Option<Bytes>, WebError> {
         loop {

@@ -405,7 +405,12 @@ async fn a_large_config_drive_waits_until_another_has_reached_its_agent() {
     let small = attempt(&server);
     let mut attempt = attempt(&server);
     attempt.config_drive = Some(ConfigDrive::read(&json!(server.url("/drive"))).unwrap());
-    let rig = Fixture::new(short_timeouts());
+    let rig = Fixture::new(WebOptions {
+        // The wait alone would make the download too slow.
+        silence_max: Duration::from_secs(2),
+        speed_min: 1 << 20,
+        ..short_timeouts()
+    });
     let serving = rig.serve("127.0.0.1:0", attempt.clone()).await;
     let mut held = Vec::new();
     for _ in 0..3 {
@@ -420,4 +425,5 @@ async fn a_large_config_drive_waits_until_another_has_reached_its_agent() {
     assert!(serving.files.config_drive_for_step(&small).await.is_ok());
     held.pop();
     assert!(fourth.await.unwrap().text.is_some());
+    assert_eq!(server.seen().len(), 4, "a URL may work only once");
 }
