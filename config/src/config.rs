@@ -188,7 +188,7 @@ impl Config {
             .filter(|spec| {
                 spec.is_planned() && self.origins.contains_key(&(spec.section, spec.key))
             })
-            // `baton setup` has written this line into older sites, and what it asks for always holds.
+            // `baton setup` has written this into older sites, and it always holds.
             .filter(|spec| !(self.admin.require_login && spec.name() == "admin.require_login"))
             .map(|spec| {
                 format!(

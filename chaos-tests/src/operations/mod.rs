@@ -20,7 +20,7 @@ use baton_flows::{nodes, requests};
 use baton_model::command::Command;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
-use baton_model::level::LEVEL;
+use baton_model::level::Feature;
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use serde_json::{Value, json};
@@ -55,7 +55,7 @@ pub(crate) fn call(world: &mut World, line: &str, body: &Value) -> Result<Value,
 pub fn prepare(world: &mut World) -> Result<(), String> {
     wait(world, "the feature level", |world| {
         let mut conductors = world.conductors().into_values();
-        conductors.all(|one| one.state.read().level() == LEVEL)
+        conductors.all(|one| one.state.read().has(Feature::KeptHolders))
     })?;
     let args = requests::bios_arguments();
     let step =

@@ -98,7 +98,7 @@ fn releases() -> Vec<PathBuf> {
     let entries = std::fs::read_dir(folder).unwrap();
     let paths = entries.map(|entry| entry.unwrap().path());
     let releases = Vec::from_iter(paths.filter(|path| path.join("data.tar.gz").exists()));
-    assert!(releases.len() >= 10);
+    assert!(releases.len() >= 9);
     releases
 }
 

@@ -318,12 +318,12 @@ mod tests {
             {"name": "ibp1s0", "mac_address": "00:00:5e:00:53:01", "client_id": "ff:00", "has_carrier": true, "ipv4_address": "198.51.100.7"},
             {"name": "p1", "mac_address": "00:00:5e:00:53:02", "has_carrier": true, "ipv4_address": "192.0.2.7"},
         ]});
-        for extra in [json!({}), fixed] {
+        for (extra, from_fabric) in [(json!({}), "02"), (fixed, "01")] {
             let mut node = NodeRecord::new(NodeId::default(), "ipmi".into(), WallMs(0));
             node.kept.update(Kept::field("extra", &extra));
             for (url, last) in [
                 ("https://192.0.2.7:9999", "02"),
-                ("https://198.51.100.7:9999", "01"),
+                ("https://198.51.100.7:9999", from_fabric),
             ] {
                 let port = for_system(&ClusterState::default(), &node, &inventory, url).unwrap();
                 assert!(port.mac.ends_with(last), "{extra} {url}");

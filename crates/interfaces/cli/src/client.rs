@@ -492,7 +492,7 @@ mod tests {
             .await;
         let error = sent.unwrap_err().to_string();
         assert!(
-            error.contains("larger than 16 MiB; select fewer nodes"),
+            error.contains("larger than 33 MiB; select fewer nodes"),
             "{error}"
         );
     }

@@ -73,7 +73,7 @@ impl Work {
         Self::of_steps(node, &steps, progress.index().unwrap_or_default())
     }
 
-    /// Like [`Self::of`], for a deployment with these `steps` that has reached the one at `running`.
+    /// Like [`Self::of`], for a deployment whose `steps` have reached the one at `running`.
     #[must_use]
     pub fn of_steps(node: &NodeRecord, steps: &[&Value], running: usize) -> Self {
         let install = steps.iter().position(|step| installs(step));

@@ -341,7 +341,7 @@ pub(super) fn lost_disk<'a>(node: &'a NodeRecord, inventory: &Value) -> Option<&
 /// the last deployment, and that the agent could choose.
 #[must_use]
 pub fn replacement_disk(node: &NodeRecord, inventory: &Value) -> Option<SystemDisk> {
-    lost_disk(node, inventory)?;
+    lost_disk(node, inventory).filter(|_| !node.known_disks().is_empty())?;
     let (hints, skipped) = (hints(node), skip_hints(node));
     let fits = |entry: &Value| match &hints {
         Some(hints) => matches(entry, hints) == Some(true),

@@ -387,8 +387,8 @@ impl Work {
         Transition::Wait
     }
 
-    /// Gives a start 2.5 times the usual timeout: the 150 s that Ironic allows an iLO 7, which first
-    /// checks the firmware (its bug 2191068).
+    /// Gives a start 2.5 times the usual timeout: the 150 s that Ironic allows an iLO 7, which
+    /// first checks the firmware (its bug 2191068).
     fn extend_start(&mut self, poll: &mut Poll, ctx: &WorkContext<'_>) {
         let is_allowed = self
             .kind

@@ -264,7 +264,7 @@ pub(super) struct Address {
     nameservers: Vec<IpAddr>,
     /// Unless the operator has named it, the conductor replaces it when the agent runs.
     pub(super) mac: String,
-    /// The port that the conductor will probably choose, only because its MAC address is the lowest.
+    /// The port that the conductor will probably choose, only for its low MAC address.
     guessed_mac: Option<String>,
     vlan: Option<u16>,
 }

@@ -31,7 +31,8 @@ impl NodeRecord {
         });
     }
 
-    /// Updates the requester and the last erasure after the record has changed from `old`, by a request of `user` if any.
+    /// Updates the requester and the last erasure after the record has changed from `old`, by a
+    /// request of `user` if any.
     pub(crate) fn follow_cleanings(&mut self, old: &Self, user: Option<&str>) {
         match (old.provision_state, self.provision_state) {
             (from, to) if from == to => {}

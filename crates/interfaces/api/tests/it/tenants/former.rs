@@ -206,13 +206,18 @@ async fn images_that_level_8_has_kept_end_when_work_begins() {
     let node = leased(&site).await;
     for key in IMAGES {
         let path = format!("driver_info/{key}");
-        set(&site, RED, &node, &path, json!(GLANCE_ID)).await;
+        // Level 8 has stored no author for rescue images, as for those of an operator.
+        let author = if key.starts_with("rescue") {
+            ADMIN
+        } else {
+            RED
+        };
+        set(&site, author, &node, &path, json!(GLANCE_ID)).await;
     }
     set(&site, ADMIN, &node, "owner", json!("green")).await;
     assert_eq!(has_images(&site, &node), [true; 6]);
     site.0.cluster.apply(Command::RaiseLevel(9));
     site.advance(&node, &[Verb::Deploy]);
-    // The authors of rescue images were not stored.
     let expected = IMAGES.map(|key| key.starts_with("rescue"));
     assert_eq!(has_images(&site, &node), expected);
 }

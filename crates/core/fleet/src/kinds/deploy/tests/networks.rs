@@ -110,6 +110,7 @@ fn cloud_init_configures_the_port_and_the_address_of_the_plan() {
         let found: Vec<(String, String)> = serde_json::from_value(found).unwrap();
         assert_eq!(found.is_empty(), *warns, "{found:?}: {data}");
         let first = address.split(',').next().unwrap();
+        let port = port.split(", a guess").next().unwrap();
         let is_planned = |(own, address): &(String, String)| {
             address == first && (own == port || port == "the ramdisk finds it" && own != "the bond")
         };
