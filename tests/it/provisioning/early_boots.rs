@@ -102,6 +102,7 @@ fn a_low_limit_of_deployments_also_limits_early_boots() {
     let _client = deploy(&dev, "?widen=true", false);
     eventually("an agent", || waiting(&dev).pop());
     // The next early boots would have begun within a second.
+    #[expect(clippy::disallowed_methods, reason = "nothing is to happen meanwhile")]
     std::thread::sleep(std::time::Duration::from_secs(3));
     let is_on = |node: &&Value| node["power_state"] == "power on";
     assert_eq!(dev.nodes(1).values().filter(is_on).count(), 2);

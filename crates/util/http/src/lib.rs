@@ -111,13 +111,16 @@ impl Transport {
     }
 
     /// Creates a client for `http` only: it trusts no certificate.
+    ///
+    /// # Panics
+    /// Never: ring has the default versions of TLS.
     #[must_use]
     #[expect(deprecated, reason = "ring is the only provider of this build")]
     pub fn plain(timeout: Duration, response_bytes_max: usize) -> Self {
         let tls =
             ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
                 .with_safe_default_protocol_versions()
-                .unwrap()
+                .expect("ring has the default versions")
                 .with_root_certificates(RootCertStore::empty());
         Self::new(tls.with_no_client_auth(), None, timeout, response_bytes_max)
     }

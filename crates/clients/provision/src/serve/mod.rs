@@ -154,6 +154,9 @@ pub struct Fetch {
 /// block.
 pub type FetchObserver = Arc<dyn Fn(Fetch) + Send + Sync>;
 
+/// The access key of an attempt, and whether its agent asks for the qcow2 file.
+type PreparationKey = (Box<str>, bool);
+
 /// The handler for the requests of machines and BMCs.
 pub struct Files {
     web: Web,
@@ -165,7 +168,7 @@ pub struct Files {
     /// Running image preparations (download, verification, compression), indexed by the access key
     /// of the attempt and not by node. A preparation can outlast its deployment, and the node's
     /// next deployment must not reuse that preparation.
-    preparations: Flights<(Box<str>, bool), Option<Result<Image, ImageError>>>,
+    preparations: Flights<PreparationKey, Option<Result<Image, ImageError>>>,
     checksums: firmware::Checksums,
     /// Each running download of a ramdisk has a clone.
     ramdisks: Arc<()>,

@@ -217,6 +217,38 @@ pub(super) fn rebuild_disk<'a>(node: &NodeRecord, inventory: &'a Value) -> Optio
     (!is_overruled).then_some(disk)
 }
 
+/// Returns the recorded disk of the system if the machine lacks it, and the operator has not
+/// changed the hints since its deployment.
+pub(super) fn lost_disk<'a>(node: &'a NodeRecord, inventory: &Value) -> Option<&'a SystemDisk> {
+    let recorded = node.system_disk()?;
+    let former_hints = node.disks.as_ref()?.system_hints.as_ref();
+    let has_new_hints = hints(node).is_some_and(|hints| match former_hints {
+        Some(former) => former.to_map() != hints,
+        None => names_one_disk(&hints),
+    });
+    let is_gone = inventory["disks"].is_array() && recorded.find(inventory).is_empty();
+    (is_gone && !has_new_hints).then_some(recorded)
+}
+
+/// Returns the disk that replaces a lost disk of the system: the only local one that is new since
+/// the last deployment, and that the agent could choose.
+#[must_use]
+pub fn replacement_disk(node: &NodeRecord, inventory: &Value) -> Option<SystemDisk> {
+    lost_disk(node, inventory).filter(|_| !node.known_disks().is_empty())?;
+    let (hints, skipped) = (hints(node), skip_hints(node));
+    let fits = |entry: &Value| match &hints {
+        Some(hints) => matches(entry, hints) == Some(true),
+        None => entry["size"].as_u64() >= Some(DISK_BYTES_MIN),
+    };
+    let is_candidate = |entry: &&Value| {
+        !is_known(node, entry) && fits(entry) && is_skipped(&skipped, entry) == Some(false)
+    };
+    match Vec::from_iter(own(inventory).filter(is_candidate))[..] {
+        [only] => Some(SystemDisk::of(only)),
+        _ => None,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -321,37 +353,5 @@ mod tests {
         ] {
             assert_eq!(found("", hints, today), expected, "{hints} {today}");
         }
-    }
-}
-
-/// Returns the recorded disk of the system if the machine lacks it, and the operator has not
-/// changed the hints since its deployment.
-pub(super) fn lost_disk<'a>(node: &'a NodeRecord, inventory: &Value) -> Option<&'a SystemDisk> {
-    let recorded = node.system_disk()?;
-    let former_hints = node.disks.as_ref()?.system_hints.as_ref();
-    let has_new_hints = hints(node).is_some_and(|hints| match former_hints {
-        Some(former) => former.to_map() != hints,
-        None => names_one_disk(&hints),
-    });
-    let is_gone = inventory["disks"].is_array() && recorded.find(inventory).is_empty();
-    (is_gone && !has_new_hints).then_some(recorded)
-}
-
-/// Returns the disk that replaces a lost disk of the system: the only local one that is new since
-/// the last deployment, and that the agent could choose.
-#[must_use]
-pub fn replacement_disk(node: &NodeRecord, inventory: &Value) -> Option<SystemDisk> {
-    lost_disk(node, inventory).filter(|_| !node.known_disks().is_empty())?;
-    let (hints, skipped) = (hints(node), skip_hints(node));
-    let fits = |entry: &Value| match &hints {
-        Some(hints) => matches(entry, hints) == Some(true),
-        None => entry["size"].as_u64() >= Some(DISK_BYTES_MIN),
-    };
-    let is_candidate = |entry: &&Value| {
-        !is_known(node, entry) && fits(entry) && is_skipped(&skipped, entry) == Some(false)
-    };
-    match Vec::from_iter(own(inventory).filter(is_candidate))[..] {
-        [only] => Some(SystemDisk::of(only)),
-        _ => None,
     }
 }
