@@ -567,6 +567,7 @@ fn without_a_hint_or_a_system_the_image_goes_to_the_root_volume() {
         assert_eq!(found, expected, "{volume} {today}");
         // The small disk of a system was replaced.
         record_first(&mut node, "sdc:GONE:100");
+        node.note_system_hints();
         node.edit_disks(|disks| disks.instances = Instances::Present);
         let found = outcome(&node, work(Target::Usual), &today, "");
         assert_eq!(found, "uncertain", "no disk is recorded as its replacement");
