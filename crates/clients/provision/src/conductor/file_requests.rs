@@ -149,13 +149,9 @@ impl Inner {
     /// Whether the image is converted before the agent of a node has reported its memory. Unless
     /// the records show enough, the conversion begins before an erasure, and overlaps the boot.
     pub(super) fn converts_in_advance(&self, image: &Image, node: &NodeRecord) -> bool {
-        let mebibytes = node
-            .properties
-            .to_map()
-            .get("memory_mb")
-            .and_then(Value::as_u64);
-        let memory = mebibytes.map(|mebibytes| mebibytes.saturating_mul(1 << 20));
-        self.images.needs_conversion(image, memory)
+        let properties = node.properties.to_map();
+        let memory_mb = properties.get("memory_mb").and_then(Value::as_u64);
+        self.images.needs_conversion(image, memory_mb)
     }
 
     /// Has these conductors copy a verified image in the background, so that a takeover needs no

@@ -468,9 +468,8 @@ impl Inner {
             .iter()
             .rfind(|one| &*one.name == "get_hardware_info");
         let inventory = report.and_then(CommandReport::inventory);
-        let memory =
-            inventory.and_then(|found| found.document.to_map().get("memory")?["total"].as_u64());
-        if !self.images.needs_conversion(&image, memory) {
+        let memory_mb = inventory.and_then(|found| found.memory_mb);
+        if !self.images.needs_conversion(&image, memory_mb) {
             return Ok(image);
         }
         Box::pin(self.images_for(node.id).complete(image)).await

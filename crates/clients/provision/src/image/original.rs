@@ -41,14 +41,14 @@ impl Images {
         !self.rules.force_raw && self.peers.get().is_none_or(has_feature)
     }
 
-    /// Whether a machine with this many bytes of memory, if that is known, needs a conversion.
+    /// Whether a machine with this many MiB of memory, if that is known, needs a conversion.
     #[must_use]
-    pub fn needs_conversion(&self, image: &Image, memory: Option<u64>) -> bool {
+    pub fn needs_conversion(&self, image: &Image, memory_mb: Option<u64>) -> bool {
         let needed = image
             .bytes()
             .saturating_mul(MEMORY_FACTOR)
             .saturating_add(MEMORY_FOR_RAMDISK);
-        let fits = self.serves_originals() && memory.is_some_and(|memory| memory >= needed);
+        let fits = self.serves_originals() && memory_mb >= Some(needed.div_ceil(1 << 20));
         let conversion = image.conversion.as_ref();
         conversion.is_some_and(|conversion| !(fits && conversion.suits_agent))
     }

@@ -472,7 +472,7 @@ async fn a_qcow2_file_stays_beside_its_conversion_and_goes_only_to_machines_that
         );
         let node = node(&json!({"image_source": format!("file://{}/{name}", dir.display())}));
         let original = images.verify(&node).await.unwrap();
-        for (memory, fits) in [(Some(8 << 30), true), (Some(4 << 30), false), (None, false)] {
+        for (memory, fits) in [(Some(8192), true), (Some(4096), false), (None, false)] {
             assert_eq!(
                 images.needs_conversion(&original, memory),
                 !(fits && suits_agent)

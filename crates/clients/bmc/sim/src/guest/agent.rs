@@ -133,7 +133,7 @@ fn inventory(guest: &Guest) -> Value {
             "frequency": "3000.0000",
         },
         "disks": disks.map(disk).chain(mirror).collect::<Value>(),
-        "memory": {"physical_mb": 16384, "total": 16_u64 << 30},
+        "memory": {"physical_mb": 16384},
         "boot": {"current_boot_mode": "uefi", "pxe_interface": booted_from},
         "bmc_address": bmc,
         "system_vendor": {
