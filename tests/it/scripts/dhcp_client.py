@@ -1,6 +1,7 @@
-"""dhcp_client.py MAC RELAY [ipxe|address]: asks as PXE firmware or iPXE does on the interface `cable`, and prints the offer.
+"""dhcp_client.py MAC RELAY [ipxe|address]: asks as PXE firmware or iPXE does on the interface `cable`.
 
-With a RELAY other than 0.0.0.0, it acts as that relay for the server 10.77.0.1. Without `address`, it prints only the /24 of a lease.
+With a RELAY other than 0.0.0.0, it acts as that relay for the server 10.77.0.1.
+It prints the offer, and without `address` only the /24 of a lease.
 """
 
 import socket

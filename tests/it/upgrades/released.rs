@@ -18,7 +18,7 @@ const SCRIPTS: [(&str, &str, u16, usize); 7] = [
     ("people.json", "people.py", 1, 3),
     ("protections.json", "protections.py", 1, 4),
     ("erasures.json", "erasures.py", 0, 7),
-    ("holders.json", "holders.py", 1, 8),
+    ("holders.json", "former_projects.py", 1, 8),
 ];
 
 /// The releases that lack some of these files, the oldest first.

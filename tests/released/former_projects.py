@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""`holders.py ADMIN_URL` prints the projects whose data a free machine holds, as the preview of a deployment names them."""
+"""`former_projects.py ADMIN_URL` prints whose data a free machine holds, as the preview of a deployment says."""
 
 import json
 import re
