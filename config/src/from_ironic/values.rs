@@ -46,6 +46,7 @@ const REPEATED: &[&str] = &[
 /// Ironic's defaults, where baton has another one or does not have the option.
 const DEFAULTS: &[(&str, &str)] = &[
     ("DEFAULT.auth_strategy", "keystone"),
+    ("DEFAULT.force_raw_images", "true"),
     ("DEFAULT.rbac_service_role_elevated_access", "false"),
     ("agent.image_download_source", "http"),
     ("api.host_ip", "0.0.0.0"),
