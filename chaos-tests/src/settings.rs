@@ -10,9 +10,6 @@ use baton_model::session::SessionPeriods;
 use baton_model::settings::{NodeSettings, PoolSettings, Safeguards};
 use std::time::Duration;
 
-/// `power_state_change_timeout`, which is longer than any single fault.
-pub(crate) const CHANGE_TIMEOUT: Duration = Duration::from_secs(12);
-
 /// The lifetime of a conductor's session with the cluster, the same as the production default.
 pub const SESSIONS: SessionPeriods = SessionPeriods {
     ttl: Duration::from_millis(500),
@@ -94,7 +91,7 @@ fn nodes(plant: Plant, fast_track: bool) -> NodeSettings {
         safeguards,
         sync_interval: Some(SYNC_INTERVAL).filter(|_| plant != Plant::NoSync),
         recovery_interval: Some(Duration::from_secs(4)),
-        change_timeout: CHANGE_TIMEOUT,
+        change_timeout: Duration::from_secs(12),
         soft_timeout: Duration::from_secs(15),
         lock_wait: Duration::from_secs(3),
         login_window: LOGIN_WINDOW,

@@ -122,8 +122,6 @@ pub struct FlowMachine {
     disturbance: (u64, Excuse),
     /// Whether the last call to its BMC has made the reads for a job.
     pub(super) is_prepared: bool,
-    /// The time limits of the calls to its BMC that faults have swallowed since the last response.
-    pub(super) lost_calls: Vec<Duration>,
     /// The heartbeat that the machine's deploy agent is about to send.
     pub(super) heartbeat: Option<Heartbeat>,
     /// The requests for flows that have not begun.
@@ -190,7 +188,6 @@ impl FlowMachine {
             delay_ms: 0,
             events: Vec::new(),
             read_at: 0,
-            lost_calls: Vec::new(),
             has_sent_inventory: false,
             is_interfered: false,
             judge: Judge::new(is_on, Shown::from(&node), AT_ONCE),
@@ -508,12 +505,6 @@ impl FlowMachine {
         self.end_flow(error);
         if let Some(error) = error {
             let has_reason = REASONS.iter().any(|reason| error.contains(reason));
-            // The manual says that work fails if its BMC stays silent for the whole timeout. That
-            // takes three faults, of which each meets an attempt.
-            let has_timed_out = error.contains("did not respond to `power status`")
-                && self.lost_calls.len() >= 3
-                && self.lost_calls.iter().sum::<Duration>() >= crate::settings::CHANGE_TIMEOUT;
-            let has_reason = has_reason || has_timed_out;
             let text = format!("{} has ended in '{state}': {error}", kind.name());
             self.report(Invariant::AtRest.ensure(has_reason || self.was_switched, text));
         }

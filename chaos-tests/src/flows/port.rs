@@ -89,10 +89,6 @@ impl Machines for FleetPort {
                 self.fleet.reach(Breakpoint::AfterJob, self.me.host, node);
             }
             let result = response(receiver, budget).await;
-            self.fleet.with(node, |one| match result {
-                Some(_) => one.lost_calls.clear(),
-                None => one.lost_calls.push(budget),
-            });
             result.unwrap_or_else(|| Err(silent(address, call.operation(), budget)))
         })
     }

@@ -72,13 +72,6 @@ fn seeds_that_choose_their_own_plans_break_nothing() {
     });
 }
 
-/// Three short faults swallow three attempts in a row to read the power state.
-#[test]
-#[ignore = "slow"]
-fn work_may_fail_if_its_bmc_is_silent_for_the_whole_timeout() {
-    assert_clean(seeds::cluster::plan(1_799_558_520_179));
-}
-
 /// A deployment ends while a stop without a majority has switched its machine off.
 #[test]
 #[ignore = "slow"]
