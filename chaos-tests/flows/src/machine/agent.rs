@@ -102,7 +102,7 @@ fn steps(flow: Flow) -> AgentSteps {
         port: None,
         of_cleaning: (flow == Flow::Deploy).then(|| Box::new(steps(Flow::Clean))),
         remote_disks: None,
-        inventory: Json::EMPTY,
+        inventory: baton_model::disks::DiskInventory::default(),
         has_own_raid_steps: false,
     }
 }

@@ -16,8 +16,7 @@ use baton_model::ids::WallMs;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::verdict::{self, Initiator, decide};
 use baton_model::state::ClusterState;
-use baton_model::stored_inventory::inventory_member;
-use serde_json::Value;
+use baton_model::stored_inventory::inspected_disks;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -118,8 +117,7 @@ impl Action {
         for node in nodes {
             if let Some(mut cause) = effect(node) {
                 if self != Self::Remove {
-                    let disks = inventory_member(state, node.id, "disks");
-                    let inspected = Value::from_iter([("disks", disks)]);
+                    let inspected = inspected_disks(state, node.id);
                     let gets_image = self == Self::Deploy;
                     let node = node.with_expected_remote_disks(state, &inspected, gets_image);
                     cause = deploy::with_kept_disks(&cause, &node);

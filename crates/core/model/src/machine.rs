@@ -40,7 +40,7 @@ pub use event_log::{LOG_ENTRIES_MAX, LogAlarm, LogEntry, LogPart, LogReport, Log
 pub use events::{Coverage, EventRequest, EventSource};
 pub use health::Health;
 pub use indicator::{Component, Indicator, IndicatorState};
-pub use inventory::{DISK_BYTES_MIN, is_mac};
+pub use inventory::is_mac;
 pub use job::{Controller, Drive, FirmwareFile, FirmwareSource, Job, NewVolume, Receipt, Volume};
 pub use job::{SizeRule, VolumeLimits};
 pub use leak_detectors::LeakDetectors;

@@ -1,6 +1,7 @@
 //! Reads the inventory of a node's last inspection. It is stored on disk together with the much
 //! larger `plugin_data`, and a command for a fleet needs it several times for each machine.
 
+use crate::disks::DiskInventory;
 use crate::ids::NodeId;
 use crate::json::member;
 use crate::large::Unreadable;
@@ -86,6 +87,12 @@ pub fn inventory_member(state: &ClusterState, node: NodeId, name: &str) -> Value
     let text = inventory_text(state, node).unwrap_or_default();
     let found = member(&text, name).and_then(|text| text.parse().ok());
     found.unwrap_or_default()
+}
+
+/// Returns the disks of the inventory; no list if it is missing or damaged.
+#[must_use]
+pub fn inspected_disks(state: &ClusterState, node: NodeId) -> DiskInventory {
+    DiskInventory::of_list(&inventory_member(state, node, "disks"))
 }
 
 #[cfg(test)]

@@ -174,7 +174,7 @@ impl CommandReport {
             port: None,
             of_cleaning: None,
             remote_disks: None,
-            inventory: Json::EMPTY,
+            inventory: baton_model::disks::DiskInventory::default(),
         })
     }
 

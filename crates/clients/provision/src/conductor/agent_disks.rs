@@ -4,11 +4,10 @@ use super::Inner;
 use crate::agent::{Agent, CommandReport};
 use crate::agent_logs;
 use crate::file_calls::INSPECTIONS;
-use baton_model::disks;
+use baton_model::disks::DiskInventory;
 use baton_model::machine::{Flow, Inventory};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::name_of;
-use serde_json::Value;
 
 /// The file of the agent's logs that lists the parents of each block device (`hardware.py`).
 const LSBLK: &str = "lsblk-full";
@@ -32,28 +31,24 @@ fn current_logs(commands: &[CommandReport]) -> Option<&CommandReport> {
 }
 
 impl Inner {
-    /// Returns the parts of an inventory that decisions about disks need. The logs take seconds,
-    /// so they are read only for an array, or for a disk that an erasure may pass. No error fails
-    /// the work. Without an inventory, the result is null.
+    /// Returns the disks of an inventory. The logs take seconds, so they are read only for an
+    /// array, or for a disk that an erasure may pass. No error fails the work.
     pub(super) async fn disks_of(
         &self,
         node: &NodeRecord,
         found: Option<&Inventory>,
         agent: &Agent,
         commands: &[CommandReport],
-    ) -> Value {
+    ) -> DiskInventory {
         let Some(found) = found else {
-            return Value::Null;
+            return DiskInventory::default();
         };
-        let mut parts = found.document.to_map();
-        parts.retain(|key, _| ["disks", "system_vendor"].contains(&key.as_str()));
-        let mut inventory = Value::Object(parts);
-        let has_array = disks::arrays(&inventory).next().is_some();
+        let mut inventory = DiskInventory::of(&found.document.to_map().into());
         let may_pass_disk =
             node.holders().handover.is_some() || !node.holders().unerased.is_empty();
-        if has_array || may_pass_disk {
+        if inventory.has_array() || may_pass_disk {
             match self.lsblk(agent, commands).await {
-                Ok(lsblk) => disks::add_lsblk(&mut inventory, &lsblk),
+                Ok(lsblk) => inventory.add_lsblk(&lsblk),
                 Err(error) => {
                     tracing::warn!(node = %agent.node, error, "could not ask the deploy agent for its block devices");
                 }

@@ -2,7 +2,7 @@
 //! address ties the two together, and lists of machines have swapped ones.
 
 use super::Inner;
-use baton_model::disks::SystemDisk;
+use baton_model::disks::{Disk, DiskInventory, SystemDisk};
 use baton_model::hardware::bmc_target;
 use baton_model::machine::{Inventory, ProvisionError};
 use baton_model::nic;
@@ -12,7 +12,6 @@ use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
 use baton_model::state::{Attribute, ClusterState};
 use futures_util::future::join_all;
-use serde_json::Value;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -39,7 +38,8 @@ impl Inner {
             return Ok(());
         }
         let others: Vec<Arc<NodeRecord>> = {
-            let (state, disks) = (self.records.state.copy(), disks_of(found));
+            let state = self.records.state.copy();
+            let disks = DiskInventory::of(&found.document.to_map().into());
             let with_address = addresses
                 .iter()
                 .flat_map(|ip| state.with_bmc_host(&ip.to_string()));
@@ -75,29 +75,14 @@ fn are_relatives(node: &NodeRecord, other: &NodeRecord) -> bool {
     node.parent_node == Some(other.id) || other.parent_node == Some(node.id)
 }
 
-fn disks_of(found: &Inventory) -> Vec<SystemDisk> {
-    let inventory = Value::from(found.document.to_map());
-    let entries = inventory["disks"].as_array().into_iter().flatten();
-    let disks = entries.filter_map(|entry| SystemDisk::named(&inventory, entry["name"].as_str()?));
-    disks.collect()
-}
-
-/// Whether two disks have one size, and agree in their WWNs, or else in their serial numbers.
-fn is_same_disk(one: &SystemDisk, other: &SystemDisk) -> bool {
-    let agrees = if one.wwn.is_empty() || other.wwn.is_empty() {
-        !one.disk.serial.is_empty() && one.disk.serial == other.disk.serial
-    } else {
-        one.wwn == other.wwn
-    };
-    agrees && one.disk.size == other.disk.size
-}
-
 /// Whether the machine that has booted for `node` with these disks has the system of `other`. A
 /// disk that both nodes have recorded shows nothing: virtual machines can share a serial number.
-fn has_system_of(other: &NodeRecord, node: &NodeRecord, disks: &[SystemDisk]) -> bool {
+fn has_system_of(other: &NodeRecord, node: &NodeRecord, disks: &DiskInventory) -> bool {
     other.system_disk().is_some_and(|system| {
-        let is_system = |disk| is_same_disk(disk, system);
-        disks.iter().any(is_system) && !node.system_disk().is_some_and(is_system)
+        let system = system.with_wwn();
+        let is_system = |disk: &Disk| disk.size == system.size && disk.is_same_device(&system);
+        let own = node.system_disk().map(SystemDisk::with_wwn);
+        disks.devices().any(|device| is_system(&device.disk)) && !own.iter().any(is_system)
     })
 }
 
@@ -123,7 +108,7 @@ mod tests {
     use baton_model::json::Json;
     use baton_model::object::{Kind, Object};
     use baton_model::state::Stored;
-    use serde_json::json;
+    use serde_json::{Value, json};
     use uuid::Uuid;
 
     const MAC: &str = "00:00:5e:00:53:01";
@@ -190,14 +175,13 @@ mod tests {
     fn the_recorded_disk_of_an_active_node_shows_its_machine() {
         let disks = |name: &str, serial: &str, wwn: &str, size: u64| {
             let entry = json!({"name": name, "serial": serial, "wwn": wwn, "size": size});
-            disks_of(&Inventory {
-                document: to_json(&json!({"disks": [entry]})),
-                ..Inventory::default()
-            })
+            DiskInventory::of_list(&json!([entry]))
         };
-        let with_system = |number, disks: &[SystemDisk]| NodeRecord {
+        let with_system = |number, disks: &DiskInventory| NodeRecord {
             disks: Some(Arc::new(DiskRecord {
-                system: disks.first().cloned(),
+                system: disks
+                    .devices()
+                    .find_map(|device| disks.as_system_disk(device.path())),
                 ..DiskRecord::default()
             })),
             ..node(number, 623)

@@ -5,13 +5,15 @@ use super::Inner;
 use super::agent_disks::last_command;
 use crate::agent::{Agent, Command, CommandReport, NodeDocument};
 use crate::file_calls::INSPECTIONS;
-use baton_model::disks::{DiskPlan, RemoteDisk, RemoteDisks, SystemDisk, Target, Work};
+use baton_model::disks::keys::OnlyDisk;
+use baton_model::disks::{DiskInventory, DiskPlan, MachineDisks, RemoteDisks};
+use baton_model::disks::{SystemDisk, Target, Work};
 use baton_model::hardware::root_device::choice::Choice;
 use baton_model::json::Json;
 use baton_model::machine::{Flow, ProvisionError};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::Progress;
-use baton_model::stored_inventory::stored_inventory;
+use baton_model::stored_inventory::inspected_disks;
 use serde_json::{Value, json};
 
 /// Returns the device in the result of `write_image`, which has it only in a sentence
@@ -27,7 +29,7 @@ fn written_device(result: &Value) -> Option<&str> {
 fn add_plan(document: &mut NodeDocument, plan: DiskPlan<'_>) {
     let mut fields = Value::Object(document.node.to_map());
     if let (Choice::Disk(disk), true) = (plan.image, plan.names_image_disk) {
-        fields["instance_info"]["root_device"] = json!({"name": disk["name"]});
+        fields["instance_info"]["root_device"] = json!({"name": disk.path()});
     }
     if !plan.skipped.is_empty() {
         let skipped = &mut fields["properties"]["skip_block_devices"];
@@ -40,20 +42,20 @@ fn add_plan(document: &mut NodeDocument, plan: DiskPlan<'_>) {
 }
 
 impl Inner {
-    /// Returns the remote disks of an agent's `inventory`, and which of them are kept; `None` if
-    /// the stored ones count.
+    /// Returns the remote disks of an agent's `inventory`; `None` if the stored ones count.
     pub(super) async fn remote_disks(
         &self,
         node: &NodeRecord,
-        inventory: &Json,
-    ) -> Option<Box<[RemoteDisk]>> {
-        let inventory = Value::Object(inventory.to_map());
-        if inventory["disks"].is_array() && RemoteDisks::of(node, &inventory).is_empty() {
-            return Some(Box::default());
+        inventory: &DiskInventory,
+    ) -> Option<RemoteDisks> {
+        let remote = RemoteDisks::of(inventory);
+        if inventory.is_listed() && remote.is_empty() {
+            return Some(remote);
         }
-        let (node, state) = (node.clone(), self.records.state.copy());
-        let decide = move || Ok(RemoteDisks::of_boot(&state, &node, inventory));
-        INSPECTIONS.run(decide).await.ok()?
+        let (node, inventory) = (node.clone(), inventory.clone());
+        let state = self.records.state.copy();
+        let compare = move || Ok(RemoteDisks::of_boot(&state, &node, &inventory));
+        INSPECTIONS.run(compare).await.ok()?
     }
 
     /// Returns the inventory of this boot. Reading one takes seconds, so the agent's last one
@@ -64,12 +66,13 @@ impl Inner {
         flow: Flow,
         agent: &Agent,
         commands: &[CommandReport],
-    ) -> Result<Value, ProvisionError> {
+    ) -> Result<DiskInventory, ProvisionError> {
         let progress = Progress::of(node, flow);
         let mut done = progress.split().0.iter().rev().skip(1);
-        let last = match done.any(|step| step["interface"] == "raid") {
-            true => last_command(commands),
-            false => (commands.iter()).rfind(|one| &*one.name == "get_hardware_info"),
+        let last = if done.any(|step| step["interface"] == "raid") {
+            last_command(commands)
+        } else {
+            (commands.iter()).rfind(|one| &*one.name == "get_hardware_info")
         };
         let found = match last.and_then(CommandReport::inventory) {
             Some(found) => Some(found),
@@ -95,9 +98,9 @@ impl Inner {
             let inventory = inventory.inspect_err(|error| {
                 tracing::warn!(node = %node.id, error = %error.text, "could not record the disk of the system");
             });
-            SystemDisk::named(&inventory.ok()?, name)
+            inventory.ok()?.as_system_disk(name)
         };
-        let is_same_disk = Work::of(node, Flow::Deploy).target == Target::SystemDisk;
+        let is_same_disk = Work::of(node, Flow::Deploy).target == Target::Only(OnlyDisk::System);
         let former = || node.system_disk().filter(|_| is_same_disk).cloned();
         found.await.or_else(former).map(Box::new)
     }
@@ -114,23 +117,24 @@ impl Inner {
         commands: &[CommandReport],
         document: &mut NodeDocument,
     ) -> Result<(), ProvisionError> {
-        let keeps_disks = node.skips_disks() || node.kept_disks().next().is_some();
+        let keeps_disks = node.skips_disks() || node.keeps_remote_disk();
         if work.target == Target::Nothing && !keeps_disks {
             return Ok(());
         }
         let inventory = match self.inventory_of_boot(node, flow, agent, commands).await {
             Ok(inventory) => inventory,
-            Err(error) if matches!(work.target, Target::SystemDisk | Target::RootVolume) => {
+            Err(error) if matches!(work.target, Target::Only(_)) => {
                 return Err(error);
             }
             Err(error) => {
                 tracing::warn!(node = %node.id, error = %error.text, "could not ask the deploy agent for its disks");
-                Value::Null
+                DiskInventory::default()
             }
         };
-        let inspected = (work.target == Target::SystemDisk && node.system_disk().is_none())
-            .then(|| stored_inventory(&self.records.state.copy(), node.id).unwrap_or_default());
-        let plan = DiskPlan::new(node, work, &inventory, &inspected.unwrap_or_default());
+        let inspected = (work.target == Target::Only(OnlyDisk::System))
+            .then(|| inspected_disks(&self.records.state.copy(), node.id));
+        let disks = MachineDisks::of(node, &inventory);
+        let plan = disks.disk_plan(work, &inspected.unwrap_or_default());
         if let Some(stop) = plan.stop {
             let text = format!("the image was not written, because {stop}");
             return Err(ProvisionError::permanent(text));

@@ -192,7 +192,7 @@ mod tests {
     #[test]
     #[ignore = "needs programs"]
     fn the_real_agent_does_to_each_disk_what_the_preview_says() {
-        use baton_model::disks::{CleaningSteps, Effect};
+        use baton_model::disks::{CleaningSteps, Device, Effect};
         use baton_model::hardware::Provided;
         use std::process::{Command, Stdio};
         let disks = [("/dev/sda", "A"), ("/dev/sdb", "B"), ("/dev/nvme0n1", "N")];
@@ -224,7 +224,9 @@ mod tests {
             let fate = |(name, serial)| {
                 (
                     name,
-                    effect.on(&json!({"name": name, "serial": serial})).as_str(),
+                    effect
+                        .fate_of(&Device::of(json!({"name": name, "serial": serial})))
+                        .as_str(),
                 )
             };
             expected.push(Value::from_iter(disks.map(fate)));

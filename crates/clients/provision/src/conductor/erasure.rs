@@ -5,13 +5,13 @@ use super::agent_disks::last_command;
 use super::document::overwrites_frozen;
 use super::read_only;
 use crate::agent::{Agent, Command, CommandFailure, CommandReport, NodeDocument};
-use baton_model::disks::{self, AgentErasure, ERASE_STEP};
-use baton_model::hardware::root_device::choice::hints_in;
+use baton_model::disks::{AgentErasure, DiskInventory, MachineDisks, RaidConfig, keys};
+use baton_model::disks::{DELETE_RAID, ERASE_STEP};
 use baton_model::json::Json;
 use baton_model::machine::{CallResponse, ProvisionError};
 use baton_model::node::record::NodeRecord;
-use baton_model::node::steps::{IN_BAND, RAID_TARGET, name_of};
-use baton_model::stored_inventory::stored_inventory;
+use baton_model::node::steps::name_of;
+use baton_model::stored_inventory::inspected_disks;
 use baton_model::text::one_line;
 use serde_json::{Value, json};
 
@@ -22,25 +22,17 @@ const ERROR_CHARS_MAX: usize = 400;
 /// boot, the agent would prefer a root volume to any hint, so only a requested erasure of a node
 /// without hints marks one.
 pub(super) fn add_raid_target(document: &mut NodeDocument, node: &NodeRecord, step: &Json) {
-    let mut step = step.to_map();
-    if let Some(mut target) = step.remove(RAID_TARGET) {
-        let hints = hints_in(&node.instance_info.summary_map(), &node.properties.to_map());
-        if step.contains_key(IN_BAND) && (hints.is_some() || !node.owes_strict_erasure()) {
-            let volumes = target
-                .get_mut("logical_disks")
-                .and_then(Value::as_array_mut);
-            for volume in volumes
-                .into_iter()
-                .flatten()
-                .filter_map(Value::as_object_mut)
-            {
-                volume.remove("is_root_volume");
-            }
-        }
-        let mut fields = document.node.to_map();
-        fields.insert("target_raid_config".to_owned(), target);
-        document.node = Json::from_map(&fields);
+    let step = Value::Object(step.to_map());
+    let Some(mut target) = keys::raid_target(&step) else {
+        return;
+    };
+    let has_hints = node.root_device_hints().is_some();
+    if keys::is_added(&step) && (has_hints || !node.owes_strict_erasure()) {
+        target.unmark_root_volume();
     }
+    let mut fields = document.node.to_map();
+    fields.insert("target_raid_config".to_owned(), target.to_argument());
+    document.node = Json::from_map(&fields);
 }
 
 /// Returns what the `failure` of a step means for its flow.
@@ -48,9 +40,9 @@ pub(super) fn after_failure(
     step: &Json,
     failure: &CommandFailure,
 ) -> Result<CallResponse, ProvisionError> {
-    let (text, is_added) = (failure.to_string(), step.to_map().contains_key(IN_BAND));
+    let text = failure.to_string();
     match name_of(step).as_str() {
-        disks::DELETE_RAID if is_added => Ok(CallResponse::StepFailed(
+        DELETE_RAID if keys::is_added(&step.to_map().into()) => Ok(CallResponse::StepFailed(
             one_line(&text, ERROR_CHARS_MAX).into(),
         )),
         // The agent's error names neither a frozen nor a broken disk, so the advice is for all.
@@ -77,7 +69,8 @@ impl Inner {
         agent: &Agent,
         commands: &[CommandReport],
     ) -> Json {
-        if !disks::has_software_raid(&made) {
+        let config = RaidConfig::of(&made);
+        if !config.has_software() {
             return made;
         }
         let found = match commands.iter().rev().find_map(CommandReport::inventory) {
@@ -87,7 +80,8 @@ impl Inner {
                 .and_then(|report| report.inventory()),
         };
         let inventory = found.map_or(Value::Null, |found| found.document.to_map().into());
-        disks::with_members(&made, &inventory)
+        let chosen = DiskInventory::of(&inventory).with_chosen_members(config);
+        chosen.replace_software_in(&made)
     }
 
     /// Returns what the agent reports about the erasure that has ended with `result`.
@@ -110,7 +104,7 @@ impl Inner {
             report => report.ok().and_then(|report| report.inventory()),
         };
         let mut inventory = self.disks_of(node, found.as_ref(), agent, commands).await;
-        let inspected = stored_inventory(&self.records.state.copy(), node.id).unwrap_or_default();
+        let inspected = inspected_disks(&self.records.state.copy(), node.id);
         let names = result["clean_result"].as_object();
         let deploy = &self.records.options.deploy;
         let passes_read_only =
@@ -125,8 +119,8 @@ impl Inner {
         });
         Ok(Box::new(AgentErasure {
             handled: names.map(|names| names.keys().map(|name| name.as_str().into()).collect()),
-            inventory: inventory.as_object().map_or(Json::EMPTY, Json::from_map),
-            inspected: disks::counted(node, &inspected),
+            inventory,
+            inspected: MachineDisks::of(node, &inspected).counted_disks(),
             options: options.as_object().map_or(Json::EMPTY, Json::from_map),
         }))
     }
@@ -140,7 +134,9 @@ mod tests {
     #[test]
     fn a_mirror_that_is_created_again_does_not_take_the_place_of_a_hinted_disk() {
         let target = json!({"logical_disks": [{"is_root_volume": true}]});
-        let step = json!({IN_BAND: true, RAID_TARGET: target});
+        let mut step = json!({});
+        keys::mark_added(&mut step);
+        keys::set_raid_target(&mut step, &RaidConfig::of_value(&target));
         let step = step.as_object().map(Json::from_map).unwrap();
         let node = NodeRecord {
             properties: Json::parse(r#"{"root_device": {"serial": "A"}}"#).unwrap(),

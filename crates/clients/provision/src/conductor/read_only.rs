@@ -3,7 +3,7 @@
 
 use super::Inner;
 use crate::agent::{Agent, CommandReport, CommandState, NodeDocument};
-use baton_model::disks;
+use baton_model::disks::DiskInventory;
 use baton_model::json::Json;
 use baton_model::machine::Flow;
 use baton_model::node::record::NodeRecord;
@@ -33,11 +33,11 @@ pub(super) fn is_retried(
 
 /// Marks the disk that has failed a command in an inventory. Returns whether baton then knows the
 /// read-only disks.
-pub(super) fn mark(inventory: &mut Value, commands: &[CommandReport]) -> bool {
+pub(super) fn mark(inventory: &mut DiskInventory, commands: &[CommandReport]) -> bool {
     let refused = commands.iter().find_map(refused_disk);
-    let has_lsblk = disks::has_lsblk(inventory);
+    let has_lsblk = inventory.has_lsblk();
     if let Some(name) = refused.filter(|_| !has_lsblk) {
-        disks::add_lsblk(inventory, &format!(r#"KNAME="{name}" RO="1""#));
+        inventory.add_lsblk(&format!(r#"KNAME="{name}" RO="1""#));
     }
     has_lsblk || refused.is_some()
 }
@@ -91,8 +91,8 @@ mod tests {
             &refused
         ));
 
-        let mut inventory = json!({"disks": [{"name": "/dev/sdb"}]});
+        let mut inventory = DiskInventory::of_list(&json!([{"name": "/dev/sdb"}]));
         assert!(!mark(&mut inventory, &broken));
-        assert!(mark(&mut inventory, &once) && disks::has_lsblk(&inventory));
+        assert!(mark(&mut inventory, &once) && inventory.has_lsblk());
     }
 }

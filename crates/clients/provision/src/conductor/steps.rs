@@ -13,7 +13,7 @@ use crate::image::{AgentImage, Image, ImageError, ImageRequest};
 use crate::serve::{Files, Item, StepDrive};
 use baton_config::sections::CollectLogs;
 use baton_model::authority::authors;
-use baton_model::disks::{ERASE_STEP, Work, has_software_raid};
+use baton_model::disks::{ERASE_STEP, RaidConfig, Work};
 use baton_model::hardware::{DeployInterface, PowerDriver};
 use baton_model::json::Json;
 use baton_model::machine::{AgentSteps, BootMode, CallResponse, Flow, Inventory, ProvisionError};
@@ -213,8 +213,7 @@ impl Inner {
             self.check_machine(node, found).await?;
         }
         let inventory = self.disks_of(node, found.as_ref(), &agent, &[]).await;
-        let inventory = inventory.as_object().map_or(Json::EMPTY, Json::from_map);
-        let remote_disks = self.remote_disks(node, &inventory).await;
+        let remote_disks = self.remote_disks(node, &inventory).await.map(Box::new);
         let port = needs_port.then(|| {
             let inventory = found.map_or(Value::Null, |found| found.document.to_map().into());
             nic::for_system(&self.records.state.copy(), node, &inventory, &agent.url)
@@ -610,7 +609,7 @@ impl Inner {
                 return Ok(Some(command));
             }
         }
-        if mode == BootMode::Bios && !has_software_raid(&node.target_raid_config) {
+        if mode == BootMode::Bios && !RaidConfig::of(&node.target_raid_config).has_software() {
             return Ok(None);
         }
         Ok(Some(Command::InstallBootloader {
@@ -636,7 +635,7 @@ impl Inner {
         if let Some(given) = given {
             return Ok(given.into());
         }
-        if has_software_raid(&node.target_raid_config)
+        if RaidConfig::of(&node.target_raid_config).has_software()
             && let ImageRequest::Glance(image, _) = self.image_request(node)?
             && let Ok(found) = self.images.find_for_node(&image, node).await
             && let Some(root) = found.root

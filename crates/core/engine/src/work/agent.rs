@@ -9,7 +9,6 @@
 use super::{Action, BootWatch, LockEntry, Next, NodeView, Rules, by, files, shutdown};
 use baton_model::authority::authors::has_former_medium;
 use baton_model::command::NodeChange;
-use baton_model::disks::hints_overrule_root_volume;
 use baton_model::hardware::{
     DeployInterface, ManagementInterface, NetworkInterface, PowerDriver, Slot, Validation, validate,
 };
@@ -89,7 +88,7 @@ pub(super) fn revoke_if_stale(view: NodeView<'_>, flow: Option<Flow>) -> Vec<Nod
     let is_deployment = flow == Some(Flow::Deploy);
     let is_wanted = |ramdisk: &Ramdisk| match ramdisk.early_mode() {
         Some(mode) => is_deployment && mode == boot::wanted_mode(node),
-        None if is_deployment && hints_overrule_root_volume(node) => false,
+        None if is_deployment && node.hints_overrule_root_volume() => false,
         None => {
             let fast_track = view.context.settings.fast_track.zip(view.last_heartbeat);
             fast_track.is_some_and(|(max, called)| view.context.now.since(called) < max)

@@ -12,7 +12,7 @@ use super::{
 };
 use baton_model::command::{LimitedWork, NodeChange};
 use baton_model::driver::python::is_truthy;
-use baton_model::hardware::root_device::choice::{hints_in, impossible};
+use baton_model::hardware::root_device::choice::impossible;
 use baton_model::hardware::{DeployInterface, Slot};
 use baton_model::json::Json;
 use baton_model::machine::{
@@ -268,57 +268,18 @@ impl FlowWork {
 
     /// Merges the steps that the agent has listed into the flow. Fails if a required step is
     /// missing.
-    fn on_steps_listed(&self, view: NodeView<'_>, found: &AgentSteps) -> Next {
-        let is_first = handover::is_first_list(view.node, self.flow);
-        let begun = match is_first
-            .then(|| handover::due(view, self.flow, found))
-            .transpose()
-        {
-            Ok(begun) => begun.flatten(),
-            Err(reason) => return Next::Fail(reason),
-        };
+    fn on_steps_listed(&self, view: NodeView<'_>, found: &AgentSteps) -> Result<Next, String> {
         let mut node = view.node.clone();
-        if let Some(handover) = begun {
-            node.begin_handover(handover);
-        }
-        let (node, view) = (
-            &node,
-            NodeView {
-                node: &node,
-                ..view
-            },
-        );
+        let of_boot = disk_plan::note_boot(view, &mut node, self.flow, found)?;
+        let node = &node;
         let mut progress = Progress::of(node, self.flow);
-        let priorities = handover::priorities(view);
-        let mut list = steps::with_offers(node, &progress, self.flow, &found.steps, &priorities);
-        let mut of_disks = Vec::from_iter(begun.map(NodeChange::Handover));
-        match self.flow {
-            Flow::Clean => {
-                list = erasure::with_raid_steps(view, self.flow, list, found);
-                of_disks.extend(erasure::count(view, &list, found));
-            }
-            Flow::Deploy => {
-                if begun.is_some() {
-                    handover::add_to_deployment(&mut list);
-                }
-                if node.holders().handover.is_some() {
-                    list = erasure::with_raid_steps(view, self.flow, list, found);
-                }
-                of_disks.extend(erasure::remember(view, &found.inventory));
-            }
-            Flow::Service => {}
-        }
-        if is_first {
-            of_disks.extend(handover::data_left(view, self.flow, &list));
-        }
-        let of_plan = match disk_plan::fit(node, self.flow, &mut progress, &mut list, found) {
-            Ok(changes) => changes,
-            Err(reason) => return Next::Fail(reason),
-        };
+        let noted = NodeView { node, ..view };
+        let (list, of_disks) =
+            disk_plan::fit_steps(noted, view.node, self.flow, &mut progress, found)?;
         let to_do = list.get(progress.index().unwrap_or_default()..);
         let to_do = to_do.unwrap_or_default();
         if let Some(missing) = steps::unlisted(node, self.flow, to_do, &found.steps) {
-            return Next::Fail(format!(
+            return Err(format!(
                 "node does not support this {} step: {missing}",
                 self.flow.as_str()
             ));
@@ -337,7 +298,7 @@ impl FlowWork {
                 step: Json::from_map(step),
             });
         let mut changes = progress.list(list);
-        changes.extend(shown.into_iter().chain(of_disks).chain(of_plan));
+        changes.extend(shown.into_iter().chain(of_boot).chain(of_disks));
         // An agent that was booted again may have written the config drive already.
         if self.flow == Flow::Deploy && node.system.is_none() && node.has_marked_drive() {
             let system = InstalledSystem {
@@ -347,7 +308,7 @@ impl FlowWork {
             };
             changes.push(NodeChange::Edit(NodeEdit::System(Some(Box::new(system)))));
         }
-        Next::Save(changes)
+        Ok(Next::Save(changes))
     }
 }
 
@@ -441,7 +402,7 @@ impl WorkKind for FlowWork {
                 changes.push(NodeChange::Edit(NodeEdit::System(None)));
             }
             if matches!(verb, Verb::Deploy | Verb::Rebuild) {
-                let hints = hints_in(&node.instance_info.summary_map(), &node.properties.to_map());
+                let hints = node.root_device_hints();
                 let doubt = hints.as_ref().and_then(impossible);
                 let doubt =
                     doubt.map(|cause| format!("The deployment will probably fail: {cause}"));
@@ -483,7 +444,9 @@ impl WorkKind for FlowWork {
 
     fn on_response(&self, view: NodeView<'_>, read: ActionResponse<'_>) -> Result<Next, Box<str>> {
         match (read.response, self.running(view)) {
-            (CallResponse::Steps(found), _) => Ok(self.on_steps_listed(view, found)),
+            (CallResponse::Steps(found), _) => {
+                Ok(self.on_steps_listed(view, found).unwrap_or_else(Next::Fail))
+            }
             (_, Some((step, _, run))) => step.on_response(run, read).map_err(Into::into),
             (_, None) => Ok(Next::Continue),
         }

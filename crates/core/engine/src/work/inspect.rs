@@ -3,6 +3,7 @@
 
 use super::{Action, LockEntry, Next, NodeView, Rules, WorkKind, agent, by};
 use baton_model::command::NodeChange;
+use baton_model::disks::DiskInventory;
 use baton_model::hardware::{InspectInterface, PowerDriver, Slot, fake};
 use baton_model::inspection::hooks::agent_error;
 use baton_model::inspection::options::{AddPorts, InspectionOptions, KeepPorts};
@@ -187,7 +188,8 @@ fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
         changes.push(NodeChange::PortEdits(findings.port_edits));
     }
     if node.interfaces.inspect == InspectInterface::Agent {
-        changes.extend(super::steps::erasure::remember(view, &found.document));
+        let disks = DiskInventory::of(&found.document.to_map().into());
+        changes.extend(super::steps::erasure::remember(view.node, &disks));
     }
     let boots = BootState {
         mode: found.boot_mode,

@@ -37,7 +37,8 @@ use crate::runner::Runner;
 use allocation::{has_instance, has_system};
 use baton_admin_types::{DeployRequest, FirstBoot};
 use baton_model::boot_report::{check_port, has_port};
-use baton_model::disks::{CleaningSteps, Effect};
+use baton_model::disks::keys::{ARRAYS_ERASED, KEEPS_DATA};
+use baton_model::disks::{CleaningSteps, Effect, RaidConfig};
 use baton_model::hardware::DeployInterface::{Autodetect, Direct, Fake};
 use baton_model::hardware::{InspectInterface, PowerDriver, Provided, Slot, Validation, validate};
 use baton_model::ids::NodeId;
@@ -65,13 +66,10 @@ use std::sync::Arc;
 /// The key of the digest in `instance_info`, which an undeployment clears.
 const DIGEST: &str = "baton_deploy_digest";
 
-/// The key which says that this deployment has destroyed the data of a software RAID.
-const ARRAYS_ERASED: &str = "baton_arrays_erased";
-
 /// Keys of `instance_info` that describe one deployment, and are wrong for any other.
 const OF_IMAGE: [&str; 9] = [
     ARRAYS_ERASED,
-    keep_data::MARKER,
+    KEEPS_DATA,
     "image_checksum",
     "image_os_hash_algo",
     "image_os_hash_value",
@@ -154,7 +152,7 @@ pub fn instance_info(wanted: &Deployment) -> Map<String, Value> {
         info.insert("image_checksum".to_owned(), json!(checksum));
     }
     if wanted.keeps_data {
-        info.insert(keep_data::MARKER.to_owned(), true.into());
+        info.insert(KEEPS_DATA.to_owned(), true.into());
     }
     info
 }
@@ -168,7 +166,7 @@ fn cause_of<'a>(causes: &'a Unbootable, node: &NodeRecord) -> Option<&'a str> {
 #[must_use]
 pub fn has_failed_reinstallation(node: &NodeRecord) -> bool {
     node.provision_state == State::DeployFailed
-        && (node.holders().has_run || has_key(node, keep_data::MARKER))
+        && (node.holders().has_run || has_key(node, KEEPS_DATA))
 }
 
 /// Returns the warning about a node that needs the image, and so was not in the preview.
@@ -451,7 +449,7 @@ impl Deploy {
         if self.wanted.keeps_data {
             return self.choose_without_cleaning(node, has_port, last);
         }
-        let has_data = state == State::DeployFailed && has_key(node, keep_data::MARKER);
+        let has_data = state == State::DeployFailed && has_key(node, KEEPS_DATA);
         if has_data && !overwrites {
             return Err(Failure::skipped(
                 "its reinstallation has failed; --keep-data repeats it, and --overwrite erases its data",
@@ -539,8 +537,7 @@ impl Deploy {
         let stale = OF_IMAGE.into_iter().filter(|key| old.contains_key(*key));
         let removed = stale.map(|key| json!({"op": "remove", "path": path(key)}));
         let mut info = self.info.clone();
-        let has_root =
-            raid::has_software_root(&baton_model::disks::volumes(&node.target_raid_config));
+        let has_root = RaidConfig::of(&node.target_raid_config).has_software_root();
         if arrays == Arrays::Erased && has_root && self.wanted.raid {
             info.insert(ARRAYS_ERASED.to_owned(), true.into());
         }

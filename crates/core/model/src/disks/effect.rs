@@ -1,15 +1,14 @@
 //! What a cleaning or a deployment does to each disk. Every preview prints an [`Effect`].
 
-use super::node::{is_skipped, skip_hints};
-use super::record::{Fate, Holder, TEXT_CHARS_MAX};
+use super::classify::is_skipped;
+use super::inventory::Device;
+use super::record::{Fate, Holder};
 use super::separation::Occasion;
 use super::steps::CleaningSteps;
 use crate::hardware::Provided;
-use crate::hardware::root_device::choice::Hints;
+use crate::hardware::root_device::choice::{Hints, describe};
 use crate::node::provision::ProvisionState;
 use crate::node::record::NodeRecord;
-use crate::text::one_line;
-use serde_json::Value;
 use std::fmt;
 
 /// What an operation does to the disks of one machine. Its text is a sentence without a full stop.
@@ -29,7 +28,7 @@ impl Effect {
     fn new(node: &NodeRecord, steps: Option<CleaningSteps>) -> Self {
         Self {
             steps,
-            skip_hints: skip_hints(node),
+            skip_hints: node.skip_hints(),
             writes_image: false,
             foreign: None,
             depends_on_runbook: false,
@@ -87,18 +86,15 @@ impl Effect {
         }
     }
 
-    /// Returns what the cleaning does to a disk of the agent's inventory that has no member of a
-    /// software RAID.
+    /// Returns what the cleaning does to a device that has no member of a software RAID.
     #[must_use]
-    pub fn on(&self, disk: &Value) -> Fate {
+    pub fn fate_of(&self, device: &Device) -> Fate {
         let Some(steps) = self.steps else {
             return Fate::Kept;
         };
-        let is_nvme = disk["name"]
-            .as_str()
-            .is_some_and(|name| name.starts_with("/dev/nvme"));
+        let is_nvme = device.path().starts_with("/dev/nvme");
         let fate = if is_nvme { steps.nvme } else { steps.others };
-        match (is_skipped(&self.skip_hints, disk), fate) {
+        match (is_skipped(&self.skip_hints, device), fate) {
             (Some(false), Fate::Erased) => Fate::Erased,
             _ if steps.has_unknown_step || fate == Fate::Unknown => Fate::Unknown,
             (Some(true), _) => Fate::Kept,
@@ -109,14 +105,7 @@ impl Effect {
 
     fn describe(&self, steps: CleaningSteps) -> Vec<String> {
         const TABLES: &str = "partition tables and file systems";
-        let hint = |hints: &Hints| {
-            let pairs = hints.iter().map(|(key, value)| match value.as_str() {
-                Some(text) => format!("{key}={text}"),
-                None => format!("{key}={value}"),
-            });
-            one_line(&Vec::from_iter(pairs).join(" "), 2 * TEXT_CHARS_MAX)
-        };
-        let kept = Vec::from_iter(self.skip_hints.iter().map(hint)).join(", ");
+        let kept = Vec::from_iter(self.skip_hints.iter().map(describe)).join(", ");
         let all = if kept.is_empty() { "all" } else { "all other" };
         let main = match (steps.nvme, steps.others) {
             (_, Fate::Unknown) => {

@@ -1,22 +1,16 @@
-//! Adds what `lsblk` shows to an agent's inventory, which has only the name and the size of an
-//! array (ADR 77). The agent's logs have that output.
+//! Parses the output of `lsblk`, which the agent's logs have. An inventory shows only the name and
+//! the size of an array (ADR 77).
 
-use super::count::disks;
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// The key of an inventory's entry that has its [`BlockDevice`].
-const KEY: &str = "baton_lsblk";
 
 /// The partitions of boot loaders and config drives take less of a disk.
 const ROOM_BYTES_MIN: u64 = 2 << 30;
 
 /// What `lsblk` shows of a disk or an array.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct BlockDevice {
-    /// The names of all devices that it is made of.
-    below: BTreeSet<String>,
+    /// For an array, the names of all devices that it is made of.
+    pub(super) below: BTreeSet<String>,
     /// Whether it, or one of its partitions, has the superblock of a software RAID.
     pub(super) is_raid_member: bool,
     bytes: u64,
@@ -26,14 +20,9 @@ pub(super) struct BlockDevice {
 }
 
 impl BlockDevice {
-    /// Returns `None` if the agent has not shown this entry of its inventory.
-    pub(super) fn of(entry: &Value) -> Option<Self> {
-        Self::deserialize(entry.get(KEY)?).ok()
-    }
-
-    /// Whether it has other partitions, or free space, that can hold data.
-    pub(super) const fn has_room_beside_members(&self) -> bool {
-        self.bytes.saturating_sub(self.member_bytes) >= ROOM_BYTES_MIN
+    /// Whether it has a member of an array, and other partitions or free space that can hold data.
+    pub(super) const fn has_room_beside_member(&self) -> bool {
+        self.is_raid_member && self.bytes.saturating_sub(self.member_bytes) >= ROOM_BYTES_MIN
     }
 }
 
@@ -45,64 +34,47 @@ fn column<'a>(line: &'a str, name: &str) -> &'a str {
     found.map_or("", |(_, value)| value)
 }
 
-/// Adds the output of `lsblk --all --bytes --output-all --pairs` to an agent's inventory. It has a
-/// line for each device and each of its parents.
-pub fn add_lsblk(inventory: &mut Value, lsblk: &str) {
+/// Returns the devices by their names without `/dev/`. The output has a line for each device and
+/// each of its parents.
+pub(super) fn parse(output: &str) -> BTreeMap<&str, BlockDevice> {
     let mut devices = BTreeMap::<&str, BlockDevice>::new();
     let mut parents = BTreeMap::<&str, BTreeSet<&str>>::new();
-    for line in lsblk.lines() {
-        let (name, parent) = (column(line, "KNAME"), column(line, "PKNAME"));
-        let is_member = column(line, "FSTYPE") == "linux_raid_member";
+    for line in output.lines() {
+        let name = column(line, "KNAME");
+        let parent = column(line, "PKNAME");
         let bytes = column(line, "SIZE").parse::<u64>().unwrap_or_default();
         let device = devices.entry(name).or_default();
-        (device.bytes, device.is_read_only) = (bytes, column(line, "RO") == "1");
+        device.bytes = bytes;
+        device.is_read_only = column(line, "RO") == "1";
         let is_new = parents.entry(name).or_default().insert(parent);
-        if is_member && is_new {
+        if is_new && column(line, "FSTYPE") == "linux_raid_member" {
             let is_partition = column(line, "TYPE") == "part";
-            let disk = devices
-                .entry(if is_partition { parent } else { name })
-                .or_default();
+            let disk_name = if is_partition { parent } else { name };
+            let disk = devices.entry(disk_name).or_default();
             disk.is_raid_member = true;
             disk.member_bytes = disk.member_bytes.saturating_add(bytes);
         }
     }
-    let entries = inventory.get_mut("disks").and_then(Value::as_array_mut);
-    for entry in entries.into_iter().flatten() {
-        let name = entry["name"].as_str().unwrap_or_default();
-        let found = name.strip_prefix("/dev/");
-        let Some((name, mut device)) = found.and_then(|name| devices.remove_entry(name)) else {
-            continue;
-        };
-        let mut open = vec![name];
+    let arrays = devices
+        .iter_mut()
+        .filter(|(name, _)| name.starts_with("md"));
+    for (name, array) in arrays {
+        let mut open = vec![*name];
         while let Some(child) = open.pop() {
             let next = parents.get(child).into_iter().flatten();
-            open.extend(next.filter(|parent| device.below.insert(format!("/dev/{parent}"))));
+            open.extend(next.filter(|parent| array.below.insert(format!("/dev/{parent}"))));
         }
-        entry[KEY] = json!(device);
     }
-}
-
-/// Whether an inventory has disks, and `lsblk` has shown them all.
-#[must_use]
-pub fn has_lsblk(inventory: &Value) -> bool {
-    disks(inventory).next().is_some() && disks(inventory).all(|disk| disk.get(KEY).is_some())
-}
-
-/// Returns the disks of an array; `None` if the agent has not shown them.
-pub(super) fn members<'a>(inventory: &'a Value, array: &Value) -> Option<Vec<&'a Value>> {
-    let below = BlockDevice::of(array)?.below;
-    let is_below = |disk: &&Value| disk["name"].as_str().is_some_and(|one| below.contains(one));
-    let found = Vec::from_iter(disks(inventory).filter(is_below));
-    (!found.is_empty()).then_some(found)
+    devices
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disks::array::arrays_on;
-    use crate::disks::{Disk, skips_no_raid};
+    use crate::disks::{ArrayDeletion, Device, DiskInventory, MachineDisks};
     use crate::json::Json;
     use crate::node::record::NodeRecord;
+    use serde_json::json;
 
     /// `md0` is on partitions, and `md1` on a whole disk and a multipath device. `sdd` has a member
     /// of an array that does not run.
@@ -121,44 +93,47 @@ KNAME="md1" PKNAME="dm-0"
 KNAME="sdd" FSTYPE="linux_raid_member"
 KNAME="sde" RO="1""#;
 
-    fn inventory(lsblk: &str) -> Value {
+    fn inventory(lsblk: &str) -> DiskInventory {
         let names = "md0 md1 sda sdb sdc dm-0 sdd sde".split(' ');
         let disks = names.map(|name| json!({"name": format!("/dev/{name}"), "size": name.len()}));
-        let mut inventory = json!({"disks": Vec::from_iter(disks)});
-        add_lsblk(&mut inventory, lsblk);
+        let mut inventory = DiskInventory::of_list(&disks.collect());
+        inventory.add_lsblk(lsblk);
         inventory
     }
 
-    fn names<'a>(entries: impl IntoIterator<Item = &'a Value>) -> String {
-        let names = Vec::from_iter(entries.into_iter().map(|entry| Disk::of(entry).name));
+    fn names<'a>(entries: impl IntoIterator<Item = &'a Device>) -> String {
+        let names = Vec::from_iter(entries.into_iter().map(Device::path));
         names.join(" ").replace("/dev/", "")
     }
 
     #[test]
     fn each_disk_gets_the_facts_of_its_partitions() {
         let inventory = inventory(LSBLK);
-        let with = |has: fn(BlockDevice) -> bool| {
-            names(disks(&inventory).filter(|disk| BlockDevice::of(disk).is_some_and(has)))
+        let with = |has: fn(&BlockDevice) -> bool| {
+            names(
+                inventory
+                    .disks()
+                    .filter(|disk| disk.block.as_ref().is_some_and(has)),
+            )
         };
         assert_eq!(with(|one| one.is_raid_member), "sda sdb sdc dm-0 sdd");
-        assert_eq!(with(|one| one.has_room_beside_members()), "sda");
+        assert_eq!(with(BlockDevice::has_room_beside_member), "sda");
         assert_eq!(with(|one| one.is_read_only), "sde");
     }
 
     #[test]
     fn an_array_is_kept_with_any_of_its_disks_whatever_its_size() {
-        let inventory = inventory(LSBLK);
-        let disks = Vec::from_iter(disks(&inventory));
+        let node = NodeRecord::default();
+        let machine = MachineDisks::of(&node, &inventory(LSBLK));
+        let disks = Vec::from_iter(machine.inventory.disks());
         for (kept, expected) in [(0..2, "md0"), (1..2, "md0"), (3..4, "md1"), (4..6, "")] {
-            let found = arrays_on(&NodeRecord::default(), &inventory, &disks[kept]);
+            let found = machine.arrays_on(&disks[kept]);
             assert_eq!(names(found), expected);
         }
     }
 
     #[test]
     fn an_array_of_raid_config_is_kept_only_with_a_skipped_disk() {
-        let inventory = inventory(LSBLK);
-        let disks = Vec::from_iter(disks(&inventory));
         let members = json!([{"name": "/dev/sda"}, {"name": "/dev/sdb"}]);
         let config =
             json!({"logical_disks": [{"controller": "software", "physical_disks": members}]});
@@ -169,7 +144,9 @@ KNAME="sde" RO="1""#;
                 properties: Json::parse(&properties.to_string()).unwrap(),
                 ..NodeRecord::default()
             };
-            assert_eq!(names(arrays_on(&node, &inventory, &disks[1..2])), expected);
+            let machine = MachineDisks::of(&node, &inventory(LSBLK));
+            let second = &machine.inventory.devices[3];
+            assert_eq!(names(machine.arrays_on(&[second])), expected);
         }
     }
 
@@ -188,7 +165,8 @@ KNAME="sde" RO="1""#;
                 properties: Json::parse(&properties).unwrap(),
                 ..NodeRecord::default()
             };
-            assert_eq!(skips_no_raid(&node, &inventory(lsblk)), expected, "{hint}");
+            let deletion = MachineDisks::of(&node, &inventory(lsblk)).array_deletion();
+            assert_eq!(deletion == ArrayDeletion::Safe, expected, "{hint}");
         }
     }
 
@@ -198,7 +176,7 @@ KNAME="sde" RO="1""#;
         let cut = (0..LSBLK.len()).flat_map(|at| [&LSBLK[..at], &LSBLK[at..]]);
         for lsblk in cut.chain([cycle]) {
             let inventory = inventory(lsblk);
-            let found = members(&inventory, &inventory["disks"][0]).unwrap_or_default();
+            let found = inventory.members(&inventory.devices[0]).unwrap_or_default();
             assert!("sda sdb".contains(&names(found)), "{lsblk}");
         }
     }

@@ -2,117 +2,15 @@
 //! has to stop (ADR 77). Each step of the agent passes it with the inventory of its boot, and a
 //! preview with that of the last inspection.
 
-use super::count::{arrays, entries};
-use super::lsblk::members;
-use super::node::{hints, is_skipped, skip_hints};
+use super::classify::{MachineDisks, is_skipped};
+use super::inventory::{Access, Device, DiskInventory, choose};
+use super::keys::OnlyDisk;
 use super::record::{Disk, Instances};
-use super::remote::{is_kept, kept_hints};
-use super::root_volume::{
-    NoRootVolume, find_new_root_volume, find_root_volume, marked_root_volume,
-};
-use super::skipped::{added_hints, skipped_arrays};
-use super::software_raid::{is_software, may_name, volumes};
-use super::system::{NAME_A_DISK, NoSystemDisk, find_system_disk, lost_disk, rebuild_disk};
-use crate::hardware::DeployInterface;
-use crate::hardware::root_device::choice::{Choice, Hints, choose, has_other_link, matches};
-use crate::machine::{DISK_BYTES_MIN, Flow};
-use crate::node::record::NodeRecord;
-use crate::node::steps::{IN_BAND, Progress, name};
-use serde_json::{Value, json};
+use super::root_volume::NoRootVolume;
+use super::system::{NAME_A_DISK, NoSystemDisk};
+use super::work::{Target, Work};
+use crate::hardware::root_device::choice::{Choice, Hints};
 use std::fmt;
-
-/// The argument of `deploy.write_image` that forbids any disk but that of the former system.
-pub const SAME_DISK: &str = "baton_same_disk";
-
-/// The argument of `deploy.write_image` that keeps the machine's software RAID, and sends the image
-/// to its root volume.
-pub const ROOT_VOLUME: &str = "baton_root_volume";
-
-/// The steps that install a system.
-const INSTALLING: [&str; 2] = ["deploy.write_image", "deploy.execute_bootc_install"];
-
-/// The rule by which the disk for the image is chosen.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Target {
-    /// No image is written, or not before a RAID step has changed the disks.
-    #[default]
-    Nothing,
-    /// The agent's choice in a later boot, when the present system is gone.
-    NextBoot,
-    /// The recorded disk of the system, else the root volume of a RAID, else the agent's choice.
-    Usual,
-    /// The root volume that this deployment has created, or else like `Usual`.
-    AfterRaid,
-    /// The disk of the system, and no other.
-    SystemDisk,
-    /// The root volume of an existing software RAID, and no other.
-    RootVolume,
-}
-
-/// What is going to be written.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Work {
-    /// How its disk is chosen.
-    pub target: Target,
-    /// The room for the image and its config drive, if that is known.
-    pub needed_bytes: Option<u64>,
-    /// Whether disks are erased before the agent looks for the image's disk.
-    pub erases_first: bool,
-}
-
-impl Work {
-    /// Returns the work of the running flow, without the size of its image.
-    #[must_use]
-    pub fn of(node: &NodeRecord, flow: Flow) -> Self {
-        if flow != Flow::Deploy {
-            return Self::default();
-        }
-        let progress = Progress::of(node, flow);
-        let (begun, later) = progress.split();
-        let steps = Vec::from_iter(begun.iter().chain(later));
-        Self::of_steps(node, &steps, progress.index().unwrap_or_default())
-    }
-
-    /// Like [`Self::of`], for a deployment whose `steps` have reached the one at `running`.
-    #[must_use]
-    pub fn of_steps(node: &NodeRecord, steps: &[&Value], running: usize) -> Self {
-        let install = steps.iter().position(|step| installs(step));
-        let preparing = &steps[..install.unwrap_or(steps.len())];
-        let (done, to_do) = preparing.split_at(running.min(preparing.len()));
-        let has_argument = |key: &str| steps.iter().any(|step| step["args"][key] == true);
-        // The steps around an erasure bring the same arrays back.
-        let is_raid = |step: &&Value| step["interface"] == "raid" && step[IN_BAND] != true;
-        let has_raid = |steps: &[&Value]| steps.iter().any(is_raid);
-        let target = match () {
-            () if has_argument(SAME_DISK) => Target::SystemDisk,
-            () if has_raid(to_do) => Target::Nothing,
-            () if has_raid(done) => Target::AfterRaid,
-            () if has_argument(ROOT_VOLUME) => Target::RootVolume,
-            () => Target::Usual,
-        };
-        let is_usual_agent = node.interfaces.deploy != DeployInterface::CustomAgent;
-        let erases = |step: &&Value| name(step).starts_with("deploy.erase_devices");
-        Self {
-            target,
-            needed_bytes: None,
-            erases_first: is_usual_agent && install.is_some() && to_do.iter().any(erases),
-        }
-    }
-
-    /// Returns the work of a cleaning after which an image is written.
-    #[must_use]
-    pub const fn before_image(needed_bytes: Option<u64>) -> Self {
-        Self {
-            target: Target::NextBoot,
-            needed_bytes,
-            erases_first: true,
-        }
-    }
-}
-
-pub(super) fn installs(step: &Value) -> bool {
-    INSTALLING.contains(&name(step).as_str())
-}
 
 /// Why the work must not write to any disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -173,217 +71,180 @@ impl fmt::Display for Stop {
 /// What happens to the disks of one machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskPlan<'a> {
-    /// The entry of the inventory that gets the image.
-    pub image: Choice<'a>,
-    /// Whether the agent needs the name of that disk, because it could choose another one.
+    /// The device that gets the image.
+    pub image: Choice<&'a Device>,
+    /// Whether the agent needs the name of that device, because it could choose another one.
     pub names_image_disk: bool,
-    /// What the agent gets beside the node's own `skip_block_devices`, so that it leaves
-    /// [`NodeRecord::kept_disks`] alone.
+    /// What the agent gets beside the node's own `skip_block_devices`.
     pub skipped: Vec<Hints>,
     /// Set if no step may write.
     pub stop: Option<Stop>,
 }
 
-impl<'a> DiskPlan<'a> {
-    /// Decides by the agent's `inventory`, which is null if it could not be read. `inspected` is
-    /// the inventory of the last inspection; only [`Target::SystemDisk`] needs it.
+impl MachineDisks<'_> {
+    /// Decides what `work` does. `inspected` is the inventory of the last inspection, which only
+    /// [`OnlyDisk::System`] needs.
     #[must_use]
-    pub fn new(node: &NodeRecord, work: Work, inventory: &'a Value, inspected: &Value) -> Self {
-        let skipped = [kept_hints(node, inventory), added_hints(node, inventory)].concat();
-        let (image, names_image_disk, stop) = match known_disk(node, work, inventory, inspected) {
-            Ok(Some(disk)) => (Choice::Disk(disk), true, too_small(disk, work)),
-            Ok(None) if work.target == Target::Nothing => (Choice::Unknown, false, None),
+    pub fn disk_plan(&self, work: Work, inspected: &DiskInventory) -> DiskPlan<'_> {
+        let skipped = self.added_skip_hints();
+        let (image, names_image_disk, stop) = match self.known_disk(work, inspected) {
+            Ok(Some(device)) => (Choice::Disk(device), true, misfit(device, work)),
+            Ok(None) if work.target == Target::Nothing || !self.inventory.is_listed() => {
+                (Choice::Unknown, false, None)
+            }
             Ok(None) => {
-                // Without hints, the agent looks its node up again, and forgets what was skipped.
-                let must_name = !skipped.is_empty() && hints(node).is_none();
-                let (image, stop) = match choice_of_agent(node, work, inventory) {
-                    (Choice::Unknown, None) if must_name => certain_choice(node, work, inventory),
+                // An older agent looks its node up again, and forgets what baton has skipped.
+                let has_added = !skipped.is_empty();
+                let (image, stop) = match self.choice_of_agent(work, has_added) {
+                    (Choice::Unknown, None) if has_added && self.hints.is_none() => {
+                        self.certain_choice(work)
+                    }
                     chosen => chosen,
                 };
-                let misses_disk = match (image, hints(node)) {
-                    (Choice::Disk(disk), Some(hints)) => has_other_link(disk, &hints),
+                let misses_disk = match (image, &self.hints) {
+                    (Choice::Disk(device), Some(hints)) => device.has_other_link(hints),
                     _ => false,
                 };
-                (image, misses_disk || !skipped.is_empty(), stop)
+                (image, misses_disk || has_added, stop)
             }
             Err(stop) => (Choice::NoDisk, false, Some(stop)),
         };
-        Self {
+        DiskPlan {
             image,
             names_image_disk,
             skipped,
             stop,
         }
     }
-}
 
-/// Returns the disk for the image if baton knows it better than the agent.
-fn known_disk<'a>(
-    node: &NodeRecord,
-    work: Work,
-    inventory: &'a Value,
-    inspected: &Value,
-) -> Result<Option<&'a Value>, Stop> {
-    let root_volume = || marked_root_volume(node, inventory);
-    match work.target {
-        Target::Nothing => Ok(None),
-        Target::NextBoot => Ok(root_volume()),
-        Target::Usual => {
-            let disk = rebuild_disk(node, inventory).or_else(root_volume);
-            // The agent would take a disk with data.
-            match lost_disk(node, inventory).filter(|_| disk.is_none()) {
-                Some(lost) => Err(Stop::SystemDisk(NoSystemDisk::Gone(lost.disk.clone()))),
-                None => Ok(disk),
+    /// Returns the device for the image if baton knows it better than the agent.
+    fn known_disk(&self, work: Work, inspected: &DiskInventory) -> Result<Option<&Device>, Stop> {
+        let is_listed = self.inventory.is_listed();
+        match work.target {
+            Target::Nothing => Ok(None),
+            Target::NextBoot => Ok(self.marked_root_volume()),
+            Target::Usual => {
+                let device = self.rebuild_disk().or_else(|| self.marked_root_volume());
+                // The agent would take a disk with data.
+                match self.lost_disk().filter(|_| device.is_none()) {
+                    Some(lost) => Err(Stop::SystemDisk(NoSystemDisk::Gone(lost.disk.clone()))),
+                    None => Ok(device),
+                }
+            }
+            Target::AfterRaid => Ok(self.disk_after_raid().or_else(|| self.marked_root_volume())),
+            Target::Only(OnlyDisk::System) => match self.find_system_disk(inspected) {
+                Err(cause) if cause != NoSystemDisk::Unrecorded && !is_listed => {
+                    Err(Stop::NoInventory)
+                }
+                found => found.map(Some).map_err(Stop::SystemDisk),
+            },
+            Target::Only(OnlyDisk::RootVolume) if !is_listed => Err(Stop::NoInventory),
+            Target::Only(OnlyDisk::RootVolume) => {
+                self.find_root_volume().map(Some).map_err(|cause| {
+                    let names = Vec::from_iter(self.inventory.arrays().map(Device::path));
+                    Stop::RootVolume(cause, names.join(", "))
+                })
             }
         }
-        Target::AfterRaid => Ok(disk_after_raid(node, inventory).or_else(root_volume)),
-        Target::SystemDisk => match find_system_disk(node, inventory, inspected) {
-            Err(cause) if cause != NoSystemDisk::Unrecorded && !inventory["disks"].is_array() => {
-                Err(Stop::NoInventory)
-            }
-            found => found.map(Some).map_err(Stop::SystemDisk),
-        },
-        Target::RootVolume if !inventory["disks"].is_array() => Err(Stop::NoInventory),
-        Target::RootVolume => find_root_volume(node, inventory)
-            .map(Some)
-            .map_err(|cause| {
-                let names = arrays(inventory).filter_map(|array| array["name"].as_str());
-                Stop::RootVolume(cause, Vec::from_iter(names).join(", "))
-            }),
     }
-}
 
-/// Agents before version 11.3 ignore `is_root_volume`, and take the smallest device.
-fn disk_after_raid<'a>(node: &NodeRecord, inventory: &'a Value) -> Option<&'a Value> {
-    let mut software = volumes(&node.raid_config);
-    software.retain(is_software);
-    if software.iter().any(|one| one["is_root_volume"] == true) {
-        return find_new_root_volume(node, inventory);
-    }
-    let may_be_member = |disk: &Value| {
-        software.iter().any(|volume| {
-            let named = volume["physical_disks"].as_array();
-            named.is_none_or(|named| named.iter().any(|member| may_name(member, disk)))
-        })
-    };
-    rebuild_disk(node, inventory).filter(|disk| !may_be_member(disk))
-}
-
-/// Returns the disk that the agent takes by the hints, if it leaves the kept disks out.
-fn choice_of_agent<'a>(
-    node: &NodeRecord,
-    work: Work,
-    inventory: &'a Value,
-) -> (Choice<'a>, Option<Stop>) {
-    let Some(disks) = inventory["disks"].as_array() else {
-        return (Choice::Unknown, None);
-    };
-    let hints = hints(node);
-    let added = added_hints(node, inventory);
-    // An older agent reads the node again before it writes, and so forgets baton's own entries.
-    let may_take_skipped = !added.is_empty();
-    let skipped = [skip_hints(node), added].concat();
-    let mut skipped = Vec::from_iter(skipped.into_iter().map(Value::Object));
-    let remote = match choose(disks, hints.as_ref(), &skipped.clone().into()) {
-        Choice::Disk(disk) if is_kept(node, disk) => Some(Stop::Remote(Disk::of(disk))),
-        _ => None,
-    };
-    let kept = disks.iter().filter(|disk| is_kept(node, disk));
-    skipped.extend(kept.map(|disk| json!({"name": disk["name"]})));
-    let mut choice = choose(disks, hints.as_ref(), &skipped.clone().into());
-    let kept_arrays = skipped_arrays(node, inventory);
-    // An image on its other member would damage an array that is kept with a skipped disk.
-    let needed = kept_arrays.iter().filter(|_| hints.is_none());
-    let needed = Vec::from_iter(
-        needed
-            .filter_map(|array| members(inventory, array))
-            .flatten(),
-    );
-    let own_skipped = skip_hints(node).into_iter().map(Value::Object).collect();
-    let avoided = match choose(disks, hints.as_ref(), &own_skipped) {
-        Choice::Disk(disk) if kept_arrays.contains(&disk) || needed.contains(&disk) => {
-            Some(Stop::SkippedArray(Disk::of(disk)))
+    /// Agents before version 11.3 ignore `is_root_volume`, and take the smallest device.
+    fn disk_after_raid(&self) -> Option<&Device> {
+        if self.raid.has_software_root() {
+            return self.find_new_root_volume();
         }
-        _ => None,
-    };
-    // While a system is present, any other disk can have its data.
-    if !needed.is_empty() && node.instances() != Instances::Present {
-        skipped.extend(needed.iter().map(|disk| json!({"name": disk["name"]})));
-        if let Choice::Disk(other) = choose(disks, None, &skipped.into())
-            && too_small(other, work).is_none()
+        let may_be_member = |disk: &Device| self.raid.software().any(|it| it.may_use(disk));
+        self.rebuild_disk().filter(|disk| !may_be_member(disk))
+    }
+
+    /// Returns the device that the agent takes by the hints, if it leaves the kept ones out.
+    fn choice_of_agent(&self, work: Work, has_added: bool) -> (Choice<&Device>, Option<Stop>) {
+        let choose = |devices: &[_]| choose(devices, self.hints.as_ref(), &self.skip_hints);
+        // An image on its other member would damage an array that is kept with a skipped disk.
+        let kept_arrays = self.skipped_arrays();
+        let members = kept_arrays.iter().filter(|_| self.hints.is_none());
+        let members = members.filter_map(|array| self.inventory.members(array));
+        let members = Vec::from_iter(members.flatten());
+
+        let mut devices = Vec::from_iter(self.inventory.devices());
+        let avoided = match choose(&devices) {
+            Choice::Disk(device) if device.access == Access::KeptRemote => {
+                Some(Stop::Remote(device.disk.clone()))
+            }
+            Choice::Disk(device) if kept_arrays.contains(&device) || members.contains(&device) => {
+                Some(Stop::SkippedArray(device.disk.clone()))
+            }
+            _ => None,
+        };
+        devices.retain(|device| !device.is_kept_by_baton());
+        let mut choice = choose(&devices);
+        // While a system is present, any other disk can have its data.
+        let has_system = self.node.instances() == Instances::Present;
+        devices.retain(|device| !members.contains(device));
+        if !members.is_empty()
+            && !has_system
+            && let Choice::Disk(other) = choose(&devices)
+            && misfit(other, work).is_none()
         {
             choice = Choice::Disk(other);
         }
+
+        let lacks_record = has_system && self.node.system_disk().is_none();
+        let stop = match (choice, avoided, &self.hints) {
+            (Choice::NoDisk, Some(stop @ Stop::Remote(_)), _) => Some(stop),
+            // The system can be on the kept disk, and the other one can have its data.
+            (_, Some(stop), _) if lacks_record && work.target == Target::Usual => Some(stop),
+            (Choice::Unknown, ..) => None,
+            (_, _, Some(hints)) if work.target == Target::NextBoot => {
+                self.misfit_at_any_boot(work, hints)
+            }
+            (Choice::Disk(device), ..) => misfit(device, work),
+            // The agent fails by itself, unless a site's hardware manager has other rules.
+            (Choice::NoDisk, ..) => (work.erases_first || has_added).then_some(Stop::NoDisk),
+        };
+        (choice, stop)
     }
-    let is_rebuild_without_record = work.target == Target::Usual && node.has_unrecorded_system();
-    let stop = match (choice, &hints) {
-        (Choice::NoDisk, _) if remote.is_some() => remote,
-        // The system can be on the kept disk, and the other one can have its data.
-        _ if is_rebuild_without_record && (remote.is_some() || avoided.is_some()) => {
-            remote.or(avoided)
+
+    /// Returns the smallest device that is certainly not skipped, if baton cannot evaluate an entry
+    /// of `skip_block_devices` for each one.
+    fn certain_choice(&self, work: Work) -> (Choice<&Device>, Option<Stop>) {
+        let large = || self.inventory.devices().filter(|device| device.is_large());
+        let writable = large().filter(|device| device.is_writable());
+        if let Some(device) = writable.min_by_key(|device| device.disk.size) {
+            return (Choice::Disk(device), misfit(device, work));
         }
-        (Choice::Unknown, _) => None,
-        (_, Some(hints)) if work.target == Target::NextBoot => {
-            mismatch_at_any_boot(node, work, inventory, hints)
+        let remote = large().find(|device| device.access == Access::KeptRemote);
+        let stop = remote.map(|device| Stop::Remote(device.disk.clone()));
+        (Choice::Unknown, stop)
+    }
+
+    /// The devices can change their names and their order until the image is written.
+    fn misfit_at_any_boot(&self, work: Work, hints: &Hints) -> Option<Stop> {
+        let mut lasting = hints.clone();
+        lasting.remove("hctl");
+        if let Some(name) = lasting.remove_entry("name") {
+            let may_be_array = self.node.hints_name("/dev/md") && self.inventory.has_array();
+            let name = Hints::from_iter([name]);
+            if !may_be_array && !self.inventory.devices().any(|device| device.may_fit(&name)) {
+                return Some(Stop::NoDisk);
+            }
         }
-        (Choice::Disk(disk), _) => too_small(disk, work),
-        // The agent fails by itself, unless a site's hardware manager has other rules.
-        (Choice::NoDisk, _) => (work.erases_first || may_take_skipped).then_some(Stop::NoDisk),
-    };
-    (choice, stop)
+        let mut skip_hints = self.skip_hints.clone();
+        skip_hints.retain(|hints| !hints.contains_key("name") && !hints.contains_key("hctl"));
+        let possible = self.inventory.devices().filter(|device| {
+            device.may_fit(&lasting)
+                && is_skipped(&skip_hints, device) != Some(true)
+                && device.access != Access::KeptRemote
+        });
+        let largest = possible.max_by_key(|device| device.disk.size);
+        largest.map_or(Some(Stop::NoDisk), |device| misfit(device, work))
+    }
 }
 
-/// Returns the smallest disk that is certainly not skipped, if baton cannot evaluate an entry of
-/// `skip_block_devices` for each disk.
-fn certain_choice<'a>(
-    node: &NodeRecord,
-    work: Work,
-    inventory: &'a Value,
-) -> (Choice<'a>, Option<Stop>) {
-    let skipped = [skip_hints(node), added_hints(node, inventory)].concat();
-    let size = |disk: &&Value| disk["size"].as_u64();
-    let large = || entries(inventory).filter(|disk| size(disk) >= Some(DISK_BYTES_MIN));
-    let is_free = |disk: &&Value| !is_kept(node, disk) && is_skipped(&skipped, disk) == Some(false);
-    if let Some(disk) = large().filter(is_free).min_by_key(size) {
-        return (Choice::Disk(disk), too_small(disk, work));
-    }
-    let kept = large().find(|disk| is_kept(node, disk));
-    (
-        Choice::Unknown,
-        kept.map(|disk| Stop::Remote(Disk::of(disk))),
-    )
-}
-
-/// The disks can change their names and their order until the image is written.
-fn mismatch_at_any_boot(
-    node: &NodeRecord,
-    work: Work,
-    inventory: &Value,
-    hints: &Hints,
-) -> Option<Stop> {
-    let (mut lasting, mut skipped) = (hints.clone(), skip_hints(node));
-    lasting.remove("hctl");
-    skipped.retain(|hints| !hints.contains_key("name") && !hints.contains_key("hctl"));
-    if let Some(name) = lasting.remove("name") {
-        let may_be_array =
-            name.to_string().contains("/dev/md") && arrays(inventory).next().is_some();
-        let name = Hints::from_iter([("name".to_owned(), name)]);
-        if !may_be_array && entries(inventory).all(|disk| matches(disk, &name) == Some(false)) {
-            return Some(Stop::NoDisk);
-        }
-    }
-    let possible = entries(inventory).filter(|disk| {
-        matches(disk, &lasting) != Some(false)
-            && is_skipped(&skipped, disk) != Some(true)
-            && !is_kept(node, disk)
-    });
-    let largest = possible.max_by_key(|disk| disk["size"].as_u64());
-    largest.map_or(Some(Stop::NoDisk), |disk| too_small(disk, work))
-}
-
-fn too_small(disk: &Value, work: Work) -> Option<Stop> {
-    let (size, needed) = (disk["size"].as_u64()?, work.needed_bytes?);
-    (size < needed).then(|| Stop::TooSmall(Disk::of(disk), needed))
+/// Returns why the image cannot go to this device.
+fn misfit(device: &Device, work: Work) -> Option<Stop> {
+    let needed_bytes = work.needed_bytes?;
+    (device.size_bytes()? < needed_bytes).then(|| Stop::TooSmall(device.disk.clone(), needed_bytes))
 }
 
 #[cfg(test)]

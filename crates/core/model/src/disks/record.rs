@@ -4,7 +4,6 @@ use crate::ids::WallMs;
 use crate::json::Json;
 use crate::text::one_line;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use std::fmt;
 
 /// The most disks of one machine that are stored. A server with eight shelves has about 850. The
@@ -32,55 +31,6 @@ pub struct Disk {
     pub slot: Box<str>,
 }
 
-pub(super) fn text(value: &Value) -> Box<str> {
-    one_line(value.as_str().unwrap_or_default(), TEXT_CHARS_MAX).into()
-}
-
-/// Returns the WWN of an entry of the agent's inventory, with its extension.
-pub(super) fn wwn(entry: &Value) -> Box<str> {
-    let long = Some(text(&entry["wwn_with_extension"])).filter(|wwn| !wwn.is_empty());
-    long.unwrap_or_else(|| text(&entry["wwn"]))
-}
-
-impl Disk {
-    /// Reads an entry of the agent's inventory.
-    pub(super) fn of(entry: &Value) -> Self {
-        Self {
-            name: text(&entry["name"]),
-            model: text(&entry["model"]),
-            serial: text(&entry["serial"]),
-            size: entry["size"].as_u64().unwrap_or_default(),
-            wwn: wwn(entry),
-            slot: Box::default(),
-        }
-    }
-
-    /// Whether this is `other` at another boot. The volumes of a controller can share a serial
-    /// number, so the size and the WWN count too. A WWN of another length says nothing: it is
-    /// unknown, or another ramdisk reports it in another form.
-    pub(super) fn is_same(&self, other: &Self) -> bool {
-        (&self.serial, self.size) == (&other.serial, other.size)
-            && (!self.serial.is_empty() || self.model == other.model)
-            && (self.wwn.len() != other.wwn.len() || self.wwn.eq_ignore_ascii_case(&other.wwn))
-    }
-
-    /// Counts the disks that can be this one.
-    pub(super) fn count_in<'a>(&self, all: impl IntoIterator<Item = &'a Self>) -> usize {
-        all.into_iter().filter(|one| one.is_same(self)).count()
-    }
-}
-
-/// Returns those of `disks` that `others` lacks. Disks can look the same, so each counts once.
-pub(super) fn difference(disks: &[Disk], others: &[Disk]) -> Vec<Disk> {
-    let mut rest = disks.to_vec();
-    for other in others {
-        if let Some(at) = rest.iter().position(|disk| disk.is_same(other)) {
-            rest.remove(at);
-        }
-    }
-    rest
-}
-
 pub(super) fn is_array(name: &str) -> bool {
     name.starts_with("/dev/md")
 }
@@ -95,10 +45,10 @@ impl fmt::Display for Disk {
         let serial = (!self.serial.is_empty()).then(|| format!("serial number {}", self.serial));
         let parts = [self.model.to_string(), serial.unwrap_or_default(), size];
         let parts = Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty()));
-        match parts.is_empty() {
-            true => f.write_str(&self.name),
-            false => write!(f, "{} ({})", self.name, parts.join(", ")),
+        if parts.is_empty() {
+            return f.write_str(&self.name);
         }
+        write!(f, "{} ({})", self.name, parts.join(", "))
     }
 }
 
@@ -282,16 +232,6 @@ pub struct SystemDisk {
     pub members: Box<[Box<str>]>,
 }
 
-impl SystemDisk {
-    /// Returns the disk as [`Disk::of`] reads it.
-    pub(super) fn with_wwn(&self) -> Disk {
-        Disk {
-            wwn: self.wwn.clone(),
-            ..self.disk.clone()
-        }
-    }
-}
-
 /// What happens to a disk. Stored in the log: append variants only.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Fate {
@@ -321,19 +261,6 @@ impl Fate {
 /// The agent's step that erases disks.
 pub const ERASE_STEP: &str = "deploy.erase_devices";
 
-/// What the agent has reported at the end of [`ERASE_STEP`].
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AgentErasure {
-    /// The names of the disks in the step's result. A site's own hardware manager may list none.
-    pub handled: Option<Vec<Box<str>>>,
-    /// The agent's inventory after the step; empty if the agent did not send one.
-    pub inventory: Json,
-    /// The disks in the node's stored inventory.
-    pub inspected: Box<[Disk]>,
-    /// The options that the agent was given, by their names in the configuration.
-    pub options: Json,
-}
-
 /// An erasure that has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErasureRecord {
@@ -343,7 +270,7 @@ pub struct ErasureRecord {
     pub user: Option<Box<str>>,
     /// The serial number of the machine; empty if unknown.
     pub serial: Box<str>,
-    /// See [`AgentErasure::options`].
+    /// The options that the agent was given, by their names in the configuration.
     pub options: Json,
     /// Each disk that the agent has seen.
     pub disks: Vec<(Disk, Fate)>,

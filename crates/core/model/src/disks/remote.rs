@@ -1,89 +1,48 @@
 //! Finds the remote disks, such as LUNs, that can have the data of another machine (ADR 77).
 
-use super::array::arrays_on;
-use super::count::{Attachment, arrays, entries};
-use super::lsblk::members;
-use super::node::{hints, is_skipped, skip_hints};
-use super::record::{KeepReason, RemoteDisk, SystemDisk};
-use super::software_raid::{is_software, volumes};
-use crate::hardware::root_device::choice::{Hints, matches, names_one_disk};
-use crate::machine::DISK_BYTES_MIN;
+use super::classify::MachineDisks;
+use super::inventory::{Device, DiskInventory};
+use super::raid_config::RaidConfig;
+use super::record::{Disk, KeepReason, RemoteDisk, SystemDisk};
+use super::report::RemoteDisks;
+use crate::hardware::root_device::choice::names_one_disk;
 use crate::node::record::NodeRecord;
 use crate::object::Kind;
 use crate::state::ClusterState;
-use crate::stored_inventory::{inventory_text, stored_inventory};
-use serde_json::{Value, json};
+use crate::stored_inventory::{inspected_disks, inventory_text};
 
 /// How many stored inspections one boot reads, which takes a fraction of a second. Each cleaning
 /// and deployment stores a node's remote disks, so inspections matter only for the other nodes.
 const INSPECTIONS_MAX: usize = 2000;
 
-fn remote(inventory: &Value) -> impl Iterator<Item = &Value> {
-    entries(inventory).filter(|entry| Attachment::of(entry) == Attachment::Remote)
-}
-
-/// Whether two machines, or two paths of one machine, lead to the same disk.
-fn is_same(one: &SystemDisk, other: &SystemDisk) -> bool {
-    if !one.wwn.is_empty() && !other.wwn.is_empty() {
-        return one.wwn == other.wwn;
-    }
-    let (one, other) = (&one.disk, &other.disk);
-    !one.serial.is_empty() && (&one.serial, one.size) == (&other.serial, other.size)
-}
-
-/// Like [`is_same`], for one boot of one machine, in which a name identifies a disk too.
-fn is_same_here(one: &SystemDisk, other: &SystemDisk) -> bool {
-    one == other || is_same(one, other)
-}
-
-/// Whether an entry of the inventory is one of [`NodeRecord::kept_disks`].
-pub(super) fn is_kept(node: &NodeRecord, entry: &Value) -> bool {
-    let mut kept = node.kept_disks();
-    kept.any(|kept| is_same_here(&kept.disk, &SystemDisk::of(entry)))
-}
-
-/// The remote disks of a machine, while baton looks for other nodes that have shown them.
-pub struct RemoteDisks<'a> {
-    node: &'a NodeRecord,
-    inventory: &'a Value,
-    disks: Vec<RemoteDisk>,
-    /// Whether an image is going to be written.
-    gets_image: bool,
-}
-
-impl<'a> RemoteDisks<'a> {
+impl RemoteDisks {
     /// Takes them from an agent's inventory.
     #[must_use]
-    pub fn of(node: &'a NodeRecord, inventory: &'a Value) -> Self {
-        let disks = remote(inventory).map(|entry| RemoteDisk {
-            disk: SystemDisk::of(entry),
-            kept: None,
-        });
+    pub fn of(inventory: &DiskInventory) -> Self {
+        let disks = inventory.remote().map(|device| (device.disk.clone(), None));
         Self {
-            node,
-            inventory,
             disks: disks.collect(),
-            gets_image: node.is_deploying() || node.expects_image(),
+            inventory: inventory.clone(),
         }
     }
 
-    /// Returns the remote disks of a boot, and which of them are kept. If the agent has listed no
-    /// disks, those of an earlier boot count (`None`), and else those of the last inspection. This
-    /// reads the disk.
+    /// Compares the remote disks of a boot with those of all other nodes. If the agent has listed
+    /// no disks, those of an earlier boot count (`None`), and else those of the last inspection.
+    /// This reads the disk.
     #[must_use]
     pub fn of_boot(
         state: &ClusterState,
         node: &NodeRecord,
-        mut inventory: Value,
-    ) -> Option<Box<[RemoteDisk]>> {
-        if !inventory["disks"].is_array() {
-            let is_first_boot = node.remote_disks().is_empty();
-            inventory = is_first_boot
-                .then(|| stored_inventory(state, node.id))?
-                .ok()?;
-        }
-        let found = RemoteDisks::of(node, &inventory).compare_with_records(state);
-        Some(found.compare_with_inspections(state).decide())
+        inventory: &DiskInventory,
+    ) -> Option<Self> {
+        let mut found = match node.remote_disks() {
+            _ if inventory.is_listed() => Self::of(inventory),
+            [] => Self::of(&inspected_disks(state, node.id)),
+            _ => return None,
+        };
+        found.compare_with_records(state, node);
+        found.compare_with_inspections(state, node);
+        Some(found)
     }
 
     /// Whether the machine has none.
@@ -92,134 +51,131 @@ impl<'a> RemoteDisks<'a> {
         self.disks.is_empty()
     }
 
-    fn mark(&mut self, other: &NodeRecord, shown: &SystemDisk) {
-        let open = self.disks.iter_mut().filter(|one| one.kept.is_none());
-        for own in open.filter(|own| is_same(&own.disk, shown)) {
-            own.kept = Some(KeepReason::Shared(other.label()));
+    /// Notes that the `other` node has shown a disk.
+    pub fn mark_shared(&mut self, other: &NodeRecord, shown: &Disk) {
+        for (disk, kept) in &mut self.disks {
+            if kept.is_none() && disk.is_same_device(shown) {
+                *kept = Some(KeepReason::Shared(other.label()));
+            }
         }
+    }
+
+    fn are_all_shared(&self) -> bool {
+        self.disks.iter().all(|(_, kept)| kept.is_some())
     }
 
     /// Compares them with the remote disks and the system disks that other nodes have stored.
-    #[must_use]
-    pub fn compare_with_records(mut self, state: &ClusterState) -> Self {
-        let others = state.with_shown_disk(self.disks.iter().map(|one| &one.disk));
-        for other in others.into_iter().filter(|other| other.id != self.node.id) {
-            if self.disks.iter().all(|one| one.kept.is_some()) {
+    fn compare_with_records(&mut self, state: &ClusterState, node: &NodeRecord) {
+        let others = state.with_shown_disk(self.disks.iter().map(|(disk, _)| disk));
+        for other in others.into_iter().filter(|other| other.id != node.id) {
+            if self.are_all_shared() {
                 break;
             }
-            for disk in other.shown_disks() {
-                self.mark(other, disk);
+            for shown in other.shown_disks() {
+                self.mark_shared(other, &shown.with_wwn());
             }
         }
-        self
     }
 
-    /// Compares them with the inspections of other nodes, first those with an instance. This reads
-    /// the disk.
-    #[must_use]
-    pub fn compare_with_inspections(mut self, state: &ClusterState) -> Self {
+    /// Compares them with the inspections of other nodes, first those with an instance.
+    fn compare_with_inspections(&mut self, state: &ClusterState, node: &NodeRecord) {
         let mut others = Vec::from_iter(state.nodes());
-        others.retain(|other| other.id != self.node.id && other.remote_disks().is_empty());
+        others.retain(|other| other.id != node.id && other.remote_disks().is_empty());
         others.sort_by_key(|other| !other.has_instance());
         others.retain(|other| state.objects().get(Kind::Inventory, other.id.0).is_some());
         for other in others.into_iter().take(INSPECTIONS_MAX) {
-            if self.disks.iter().all(|one| one.kept.is_some()) {
+            if self.are_all_shared() {
                 break;
             }
             let inspected = inventory_text(state, other.id).unwrap_or_default();
             let has = |text: &str| !text.is_empty() && inspected.contains(text);
-            let mut own = self.disks.iter().map(|one| &one.disk);
-            if own.any(|own| has(&own.wwn) || has(&own.disk.serial)) {
-                let inventory = inspected.parse().unwrap_or_default();
-                remote(&inventory).for_each(|entry| self.mark(other, &SystemDisk::of(entry)));
+            if (self.disks.iter()).any(|(disk, _)| has(&disk.wwn) || has(&disk.serial)) {
+                for shown in inspected_disks(state, other.id).remote() {
+                    self.mark_shared(other, &shown.disk);
+                }
             }
         }
-        self
     }
 
-    /// Decides which of them are kept, and returns them for the node's record.
+    /// Decides which of them are kept, and returns them for the node's record. `gets_image` is
+    /// whether an image is going to be written.
     #[must_use]
-    pub fn decide(mut self) -> Box<[RemoteDisk]> {
-        let node = self.node;
+    pub fn decide_kept(mut self, node: &NodeRecord, gets_image: bool) -> Box<[RemoteDisk]> {
+        let machine = MachineDisks::with_kept(node, &self.inventory, &[]);
         if !node.has_had_instance() {
-            for one in &mut self.disks {
-                one.kept.get_or_insert(KeepReason::NoFormerInstance);
+            for (_, kept) in &mut self.disks {
+                kept.get_or_insert(KeepReason::NoFormerInstance);
             }
         }
-        let hints = hints(node);
-        let raid = volumes(&node.target_raid_config);
-        let members = raid
-            .iter()
-            .filter_map(|one| one["physical_disks"].as_array());
-        let members = members.flatten().filter_map(Value::as_object);
-        let named = Vec::from_iter(
-            hints
-                .iter()
-                .chain(members)
-                .filter(|one| names_one_disk(one)),
+        let target = RaidConfig::of(&node.target_raid_config);
+        let mut named = Vec::from_iter(machine.hints.iter().chain(target.members()));
+        named.retain(|hints| names_one_disk(hints));
+        let system = node.system_disk().map(SystemDisk::with_wwn);
+        for device in machine.inventory.remote() {
+            let has_system = (system.iter()).any(|disk| disk.is_same_device(&device.disk));
+            if has_system || named.iter().any(|hints| device.fits(hints)) {
+                self.release(device);
+            }
+        }
+        if let Some(device) = self.boot_disk(&machine, gets_image) {
+            self.release(device);
+        }
+        // An array on kept disks is kept for the reason of one of them.
+        let kept = Vec::from_iter(
+            machine
+                .inventory
+                .remote()
+                .filter(|it| self.reason(it).is_some()),
         );
-        let recorded = node.system_disk();
-        let wanted = remote(self.inventory).filter(|entry| {
-            named.iter().any(|one| matches(entry, one) == Some(true))
-                || recorded.is_some_and(|disk| is_same(disk, &SystemDisk::of(entry)))
-        });
-        wanted.for_each(|entry| self.release(entry));
-        if let Some(entry) = self.boot_disk(hints.as_ref()) {
-            self.release(entry);
+        for array in machine.arrays_on(&kept) {
+            let members = machine.inventory.members(array);
+            let mut members = members.iter().flatten().chain(&kept);
+            let reason = members.find_map(|member| self.reason(member)).cloned();
+            self.disks.push((array.disk.clone(), reason));
         }
-        self.keep_arrays();
-        self.disks.into()
+        let record = |(disk, kept)| RemoteDisk {
+            disk: SystemDisk::of(&disk),
+            kept,
+        };
+        self.disks.into_iter().map(record).collect()
     }
 
-    fn release(&mut self, entry: &Value) {
-        let own = SystemDisk::of(entry);
-        let paths = self.disks.iter_mut();
-        for path in paths.filter(|one| is_same_here(&one.disk, &own)) {
-            path.kept = None;
+    fn release(&mut self, device: &Device) {
+        for (disk, kept) in &mut self.disks {
+            kept.take_if(|_| disk.is_path_of(&device.disk));
         }
     }
 
-    fn reason(&self, entry: &Value) -> Option<&KeepReason> {
-        let disk = SystemDisk::of(entry);
-        let found = self.disks.iter().find(|one| one.disk == disk);
-        found?.kept.as_ref()
+    fn reason(&self, device: &Device) -> Option<&KeepReason> {
+        let (_, kept) = self.disks.iter().find(|(disk, _)| *disk == device.disk)?;
+        kept.as_ref()
     }
 
     /// Returns the disk that the machine boots from, if only a kept one can get the image.
-    fn boot_disk(&self, hints: Option<&Hints>) -> Option<&'a Value> {
-        let is_large = |entry: &Value| entry["size"].as_u64() >= Some(DISK_BYTES_MIN);
-        let fits = |entry: &Value| hints.map_or(Some(is_large(entry)), |all| matches(entry, all));
+    fn boot_disk<'a>(&self, machine: &'a MachineDisks<'_>, gets_image: bool) -> Option<&'a Device> {
+        let hints = machine.hints.as_ref();
+        let fits = |device: &Device| hints.map_or(Some(device.is_large()), |it| device.matches(it));
         let (mut kept, free): (Vec<_>, Vec<_>) =
-            entries(self.inventory).partition(|entry| self.reason(entry).is_some());
-        let skipped = skip_hints(self.node);
-        let may_be_written = |entry: &Value| is_skipped(&skipped, entry) != Some(true);
-        let fitting = Vec::from_iter(free.iter().filter(|entry| fits(entry) == Some(true)));
+            (machine.inventory.devices()).partition(|device| self.reason(device).is_some());
+        let fitting = Vec::from_iter(free.iter().filter(|device| fits(device) == Some(true)));
         // A cleaning alone does not show that the machine boots from a LUN beside skipped disks.
-        if (fitting.iter()).any(|entry| may_be_written(entry) || !self.gets_image) {
+        if (fitting.iter()).any(|device| !machine.skips(device) || !gets_image) {
             return None;
         }
-        kept.retain(|entry| fits(entry) != Some(false));
-        let is_shared = |entry: &Value| matches!(self.reason(entry), Some(KeepReason::Shared(_)));
-        let size = |entry: &Value| entry["size"].as_u64().filter(|_| hints.is_none());
-        let writable = kept.iter().filter(|entry| may_be_written(entry));
-        let first = *writable.min_by_key(|entry| (is_shared(entry), size(entry)))?;
-        let is_path = |entry: &&Value| is_same_here(&SystemDisk::of(entry), &SystemDisk::of(first));
-        let is_only = !free.iter().any(|entry| is_large(entry)) && kept.iter().all(is_path);
+        kept.retain(|device| fits(device) != Some(false));
+        let is_shared =
+            |device: &Device| matches!(self.reason(device), Some(KeepReason::Shared(_)));
+        let size = |device: &Device| device.size_bytes().filter(|_| hints.is_none());
+        let unskipped = kept.iter().filter(|device| !machine.skips(device));
+        let first = *unskipped.min_by_key(|device| (is_shared(device), size(device)))?;
+        let is_only = !free.iter().any(|device| device.is_large())
+            && kept
+                .iter()
+                .all(|device| device.disk.is_path_of(&first.disk));
         // The name of a local disk can be that of a LUN at the next boot.
         let is_hinted =
             hints.is_some_and(|hints| !hints.contains_key("name")) && fitting.is_empty();
         (!is_shared(first) || is_only || is_hinted).then_some(first)
-    }
-
-    /// Keeps each array on kept disks, for the reason of one of them.
-    fn keep_arrays(&mut self) {
-        let kept = Vec::from_iter(remote(self.inventory).filter(|one| self.reason(one).is_some()));
-        for array in arrays_on(self.node, self.inventory, &kept) {
-            let disks = members(self.inventory, array).unwrap_or_else(|| kept.clone());
-            let kept = disks.into_iter().find_map(|one| self.reason(one)).cloned();
-            let disk = SystemDisk::of(array);
-            self.disks.push(RemoteDisk { disk, kept });
-        }
     }
 }
 
@@ -230,105 +186,23 @@ impl NodeRecord {
     pub fn with_expected_remote_disks(
         &self,
         state: &ClusterState,
-        inspected: &Value,
+        inspected: &DiskInventory,
         gets_image: bool,
     ) -> Self {
         let mut node = self.clone();
-        let found = RemoteDisks {
-            gets_image,
-            ..RemoteDisks::of(self, inspected)
-        };
-        // Without an inventory, any LUN beside skipped disks can be the only place for the image.
-        let is_certain = |one: &&RemoteDisk| {
-            !(gets_image && self.skips_disks()) || one.kept != Some(KeepReason::NoFormerInstance)
-        };
-        node.set_remote_disks(match found.is_empty() {
-            true => self.kept_disks().filter(is_certain).cloned().collect(),
-            false => found.compare_with_records(state).decide(),
-        });
+        if inspected.remote().next().is_some() {
+            let mut found = RemoteDisks::of(inspected);
+            found.compare_with_records(state, self);
+            node.set_remote_disks(found.decide_kept(self, gets_image));
+        } else {
+            // Without an inventory, any LUN beside skipped disks can be the only place for the
+            // image.
+            let is_certain = |remote: &&RemoteDisk| {
+                !(gets_image && self.skips_disks())
+                    || remote.kept != Some(KeepReason::NoFormerInstance)
+            };
+            node.set_remote_disks(self.kept_disks().filter(is_certain).cloned().collect());
+        }
         node
     }
-}
-
-/// Returns entries for `skip_block_devices` that match the kept disks with their partitions, and no
-/// other disk. Without an inventory, they have only the identifiers of an earlier boot.
-pub(super) fn kept_hints(node: &NodeRecord, inventory: &Value) -> Vec<Hints> {
-    let (kept, others): (Vec<_>, Vec<_>) =
-        entries(inventory).partition(|entry| is_kept(node, entry));
-    let own = node.remote_disks().iter().filter(|one| one.kept.is_none());
-    let own = Vec::from_iter(
-        own.map(|one| json!({"serial": one.disk.disk.serial, "wwn_with_extension": one.disk.wwn})),
-    );
-    let identifiers = node.kept_disks().flat_map(|one| {
-        let SystemDisk { disk, wwn, .. } = &one.disk;
-        [("serial", &disk.serial), ("wwn_with_extension", wwn)]
-            .map(|(key, value)| (key, value.to_string()))
-    });
-    let names = kept.iter().filter_map(|entry| entry["name"].as_str());
-    // The name of a partition begins with that of its disk.
-    let names =
-        names.flat_map(|name| [("name", name.to_owned()), ("name", format!("<in> {name}"))]);
-    let mut all = Vec::new();
-    for (key, value) in identifiers.chain(names).filter(|one| !one.1.is_empty()) {
-        let hints = Hints::from_iter([(key.to_owned(), value.into())]);
-        let mut others = others
-            .iter()
-            .copied()
-            .chain(own.iter().filter(|_| key != "name"));
-        if others.all(|other| matches(other, &hints) == Some(false)) && !all.contains(&hints) {
-            all.push(hints);
-        }
-    }
-    all
-}
-
-/// Returns a RAID configuration whose software volumes take no kept disk. The agent's RAID steps
-/// ignore `skip_block_devices`, and a volume without `physical_disks` takes all disks.
-///
-/// # Errors
-/// A member fits only a kept disk.
-pub fn without_kept_members(
-    node: &NodeRecord,
-    mut config: Value,
-    inventory: &Value,
-) -> Result<Value, &'static str> {
-    let is_array = |entry: &Value| arrays(inventory).any(|array| array == entry);
-    let skipped = skip_hints(node);
-    let (kept, free): (Vec<_>, Vec<_>) = entries(inventory)
-        .filter(|entry| !is_array(entry))
-        .partition(|entry| is_kept(node, entry) || is_skipped(&skipped, entry) == Some(true));
-    let named = |disk: &Value| {
-        let serial = &disk["serial"];
-        let is_unique = entries(inventory).filter(|one| one["serial"] == *serial);
-        match serial.as_str().is_some_and(|text| !text.is_empty()) && is_unique.count() == 1 {
-            true => json!({"serial": serial}),
-            false => json!({"name": disk["name"]}),
-        }
-    };
-    let fits = |member: &Value, disk: &Value| matches(disk, member.as_object()?);
-    let all = config
-        .get_mut("logical_disks")
-        .and_then(Value::as_array_mut);
-    for volume in all.into_iter().flatten().filter(|one| is_software(one)) {
-        let members = volume["physical_disks"].as_array().cloned();
-        let members = members.unwrap_or_default();
-        let may_take_kept = |member| kept.iter().any(|disk| fits(member, disk) != Some(false));
-        if members.is_empty() && !free.is_empty() {
-            volume["physical_disks"] = free.iter().map(|disk| named(disk)).collect();
-        } else if members.is_empty() {
-            return Err("baton cannot tell which disks its software RAID may use");
-        } else if members.iter().any(may_take_kept) {
-            let mut left = free.clone();
-            let mut take = |member: &Value| {
-                let found = left
-                    .iter()
-                    .position(|disk| fits(member, disk) == Some(true));
-                Some(named(left.remove(found?)))
-            };
-            let chosen: Option<Value> = members.iter().map(&mut take).collect();
-            volume["physical_disks"] =
-                chosen.ok_or("its software RAID could take a disk that is kept")?;
-        }
-    }
-    Ok(config)
 }

@@ -1,17 +1,11 @@
 //! Finds the root volume of an existing RAID. The agent knows that of a software RAID only in the
 //! boot that has created it, and that of a controller only if the BMC has reported its WWN.
 
-use super::array::OVERHEAD_BYTES_MAX;
-use super::count::{arrays, is_known, own};
-use super::lsblk::members;
-use super::node::{hints, is_skipped, skip_hints};
-use super::record::{Disk, Instances};
-use super::skipped::added_hints;
-use super::software_raid::{is_software, may_name, volumes};
-use crate::hardware::root_device::choice::{Hints, matches, names_one_disk};
-use crate::node::record::NodeRecord;
-use serde_json::Value;
-use std::ops::RangeInclusive;
+use super::classify::{MachineDisks, OVERHEAD_BYTES_MAX};
+use super::inventory::{Device, choose};
+use super::raid_config::{LogicalDisk, RaidConfig};
+use super::record::Instances;
+use crate::hardware::root_device::choice::{Choice, Hints, names_one_disk};
 
 /// What the agent leaves free on each member for the EFI partition (`raid_utils.py`).
 const EFI_BYTES: u64 = 550 << 20;
@@ -27,179 +21,163 @@ pub enum NoRootVolume {
     Several,
 }
 
-/// Returns the sizes that the root volume of `raid_config` can have on the disks of `inventory`.
-fn root_sizes(node: &NodeRecord, inventory: &Value) -> Vec<RangeInclusive<u64>> {
-    let mut all = volumes(&node.raid_config);
-    all.retain(is_software);
-    let is_root_mirror = |one: &&Value| one["is_root_volume"] == true && one["raid_level"] == "1";
-    let Some(root) = all.iter().find(is_root_mirror) else {
-        // The size of another level depends on the number of its members.
-        return Vec::from_iter(node.system_array_bytes().map(|bytes| bytes..=bytes));
-    };
-    let fixed_bytes = |volume: &Value| volume["size_gb"].as_u64()?.checked_mul(1 << 30);
-    let up_to = |bytes: u64| bytes.saturating_sub(OVERHEAD_BYTES_MAX)..=bytes;
-    if let Some(bytes) = fixed_bytes(root) {
-        return vec![up_to(bytes)];
+impl MachineDisks<'_> {
+    /// Returns the arrays with a size that the root volume of `raid_config` can have.
+    fn arrays_of_root_size(&self) -> Vec<&Device> {
+        let root_mirror = self.raid.software().find(|it| it.is_root && it.is_mirror());
+        let Some(root) = root_mirror else {
+            // The size of another level depends on the number of its members.
+            return self.system_arrays();
+        };
+        let mut sizes = Vec::from_iter(root.fixed_bytes());
+        if sizes.is_empty() {
+            // The size `MAX` is what the other volumes leave of a member. They include the EFI
+            // partition.
+            let others = self.raid.software().filter_map(LogicalDisk::fixed_bytes);
+            let taken = others.fold(0, u64::saturating_add).max(EFI_BYTES);
+            let members = self.inventory.local().filter(|disk| root.may_use(disk));
+            sizes.extend(members.filter_map(|member| member.disk.size.checked_sub(taken)));
+        }
+        let has_size = |array: &&Device| {
+            let mut overheads = sizes
+                .iter()
+                .filter_map(|it| it.checked_sub(array.size_bytes()?));
+            overheads.any(|overhead| overhead <= OVERHEAD_BYTES_MAX)
+        };
+        self.inventory.arrays().filter(has_size).collect()
     }
-    // The size `MAX` is what the other volumes leave of a member. They include the EFI partition.
-    let others = all.iter().filter_map(fixed_bytes);
-    let taken = others.fold(0, u64::saturating_add).max(EFI_BYTES);
-    let is_member = |disk: &&Value| {
-        let named = root["physical_disks"].as_array();
-        named.is_none_or(|named| named.iter().any(|member| may_name(member, disk)))
-    };
-    let members = own(inventory).filter(is_member);
-    let rests = members.filter_map(|disk| disk["size"].as_u64()?.checked_sub(taken));
-    rests.map(up_to).collect()
-}
 
-fn with_size<'a>(inventory: &'a Value, sizes: &[RangeInclusive<u64>]) -> Vec<&'a Value> {
-    let fits = |size: u64| sizes.iter().any(|range| range.contains(&size));
-    let has_size = |array: &&Value| array["size"].as_u64().is_some_and(fits);
-    arrays(inventory).filter(has_size).collect()
-}
-
-/// Whether an array is on disks that the machine has had before, and that `raid_config` does not
-/// name for the root volume. A new disk can be a replacement.
-fn is_on_other_disks(node: &NodeRecord, inventory: &Value, array: &Value) -> bool {
-    let all = volumes(&node.raid_config);
-    let root = all.iter().find(|one| one["is_root_volume"] == true);
-    let named = root.and_then(|root| root["physical_disks"].as_array());
-    let is_known = |disk: &&Value| is_known(node, disk);
-    (named.zip(members(inventory, array))).is_some_and(|(named, disks)| {
-        let is_named = |disk: &&Value| named.iter().any(|member| may_name(member, disk));
-        !named.is_empty() && !disks.iter().any(is_named) && disks.iter().any(is_known)
-    })
-}
-
-/// Returns the root volume that the running deployment has created. The agent numbers the arrays in
-/// the order of the volumes, with the size `MAX` last (`hardware.py`). A site's hardware manager
-/// or a reboot can give them other names, so a size that only one mirror has comes first.
-pub(super) fn find_new_root_volume<'a>(
-    node: &NodeRecord,
-    inventory: &'a Value,
-) -> Option<&'a Value> {
-    let mut all = volumes(&node.raid_config);
-    all.sort_by_key(|volume| volume["size_gb"] == "MAX");
-    let number = all.iter().position(|one| one["is_root_volume"] == true)?;
-    let is_mirror = all[number]["raid_level"] == "1";
-    match with_size(inventory, &root_sizes(node, inventory))[..] {
-        [only] if is_mirror => Some(only),
-        _ => arrays(inventory).find(|array| array["name"] == format!("/dev/md{number}")),
+    /// Whether an array is on disks that the machine has had before, and that `raid_config` does
+    /// not name for the root volume. A new disk can be a replacement.
+    fn is_on_other_disks(&self, array: &Device) -> bool {
+        let members = self.inventory.members(array).unwrap_or_default();
+        self.raid.root_volume().is_some_and(|root| {
+            !members.iter().any(|disk| root.may_use(disk))
+                && members.iter().any(|disk| self.is_known(disk))
+        })
     }
-}
 
-/// Returns the entry of an agent's inventory that is the root volume: the array with the size of
-/// the one that the last deployment has written, or else with the size that `raid_config` gives.
-///
-/// # Errors
-/// Any choice could overwrite data.
-pub(super) fn find_root_volume<'a>(
-    node: &NodeRecord,
-    inventory: &'a Value,
-) -> Result<&'a Value, NoRootVolume> {
-    let is_other = |array: &&Value| is_on_other_disks(node, inventory, array);
-    let mut found = with_size(inventory, &root_sizes(node, inventory));
-    if let Some(written) = node.system_array_bytes() {
-        let former = with_size(inventory, &[written..=written]);
-        // Without `--raid`, a deployment can have written another array.
-        let is_other_volume = volumes(&node.raid_config).len() > 1
-            && !found.is_empty()
-            && !found.iter().any(|array| former.contains(array));
-        let has_missed_root =
-            !former.is_empty() && (is_other_volume || former.iter().all(is_other));
-        if !has_missed_root {
-            found = former;
+    /// Returns the root volume that the running deployment has created. The agent numbers the
+    /// arrays in the order of the volumes, with the size `MAX` last (`hardware.py`). A site's
+    /// hardware manager or a reboot can give them other names, so a size that only one mirror has
+    /// comes first.
+    pub(super) fn find_new_root_volume(&self) -> Option<&Device> {
+        let mut volumes = Vec::from_iter(&self.raid.volumes);
+        volumes.sort_by_key(|volume| volume.fixed_bytes().is_none());
+        let number = volumes.iter().position(|volume| volume.is_root)?;
+        match self.arrays_of_root_size()[..] {
+            [only] if volumes[number].is_mirror() => Some(only),
+            _ => (self.inventory.arrays()).find(|array| array.path() == format!("/dev/md{number}")),
         }
     }
-    found.retain(|array| !is_other(array));
-    match found[..] {
-        [only] => Ok(only),
-        [] => Err(NoRootVolume::Missing),
-        _ => Err(NoRootVolume::Several),
+
+    /// Returns the array with the size of the one that the last deployment has written, or else
+    /// with the size that `raid_config` gives.
+    ///
+    /// # Errors
+    /// Any choice could overwrite data.
+    pub(super) fn find_root_volume(&self) -> Result<&Device, NoRootVolume> {
+        let mut found = self.arrays_of_root_size();
+        if self.node.system_array_bytes().is_some() {
+            let written = self.system_arrays();
+            // Without `--raid`, a deployment can have written another array.
+            let is_other_volume = self.raid.volumes.len() > 1
+                && !found.is_empty()
+                && !found.iter().any(|array| written.contains(array));
+            let has_missed_root =
+                is_other_volume || written.iter().all(|array| self.is_on_other_disks(array));
+            if written.is_empty() || !has_missed_root {
+                found = written;
+            }
+        }
+        found.retain(|array| !self.is_on_other_disks(array));
+        match found[..] {
+            [only] => Ok(only),
+            [] => Err(NoRootVolume::Missing),
+            _ => Err(NoRootVolume::Several),
+        }
     }
-}
 
-/// Whether no array can be the place of a system: each is on other disks than the root volume of
-/// `raid_config`, and neither the hints nor the last deployment have chosen it.
-#[must_use]
-pub fn has_only_data_arrays(node: &NodeRecord, inventory: &Value) -> bool {
-    let hints = hints(node);
-    arrays(inventory).all(|array| {
-        is_on_other_disks(node, inventory, array)
-            && array["size"].as_u64() != node.system_array_bytes()
-            && (hints.as_ref()).is_none_or(|hints| matches(array, hints) == Some(false))
-    })
-}
-
-/// Whether the root volume is gone, and `target_raid_config` identifies disks that are in none of
-/// the remaining arrays. The agent can then create it without deleting those.
-#[must_use]
-pub fn has_room_for_root_volume(node: &NodeRecord, inventory: &Value) -> bool {
-    let wanted = volumes(&node.target_raid_config);
-    let may_be_wanted = |disk: &Value| {
-        wanted.iter().any(|volume| {
-            let named = volume["physical_disks"].as_array();
-            // After a replacement, a name or a size can fit a data disk.
-            let is_identified = |member: &Value| member.as_object().is_some_and(names_one_disk);
-            let named = named.filter(|named| !named.is_empty() && named.iter().all(is_identified));
-            named.is_none_or(|named| named.iter().any(|member| may_name(member, disk)))
-        })
-    };
-    let is_elsewhere = |array: &Value| {
-        members(inventory, array).is_some_and(|disks| !disks.into_iter().any(may_be_wanted))
-    };
-    inventory["disks"].is_array()
-        && find_root_volume(node, inventory) == Err(NoRootVolume::Missing)
-        && arrays(inventory).all(is_elsewhere)
-}
-
-/// Whether hints that name no single disk, such as a size, fit a member of `array`.
-fn fit_a_member(hints: &Hints, inventory: &Value, array: &Value) -> bool {
-    let mut disks = members(inventory, array).into_iter().flatten();
-    !hints.contains_key("name")
-        && !names_one_disk(hints)
-        && disks.any(|disk| matches(disk, hints) == Some(true))
-}
-
-/// Returns the volume that `raid_config` marks as the root, unless it is kept, or the hints choose
-/// another place. A present system can be on another disk, and the volume can then have its data.
-pub(super) fn marked_root_volume<'a>(node: &NodeRecord, inventory: &'a Value) -> Option<&'a Value> {
-    let all = volumes(&node.raid_config);
-    let root = all.iter().find(|one| one["is_root_volume"] == true)?;
-    if node.instances() == Instances::Present {
-        return None;
+    /// Whether the machine may have a mirror that its deployments rely on: its system has run from
+    /// an array, or the next one is meant to.
+    #[must_use]
+    pub fn needs_its_arrays(&self) -> bool {
+        if !self.inventory.is_listed() || !self.system_arrays().is_empty() {
+            return true;
+        }
+        let devices = Vec::from_iter(self.inventory.devices());
+        let hints = self.hints.as_ref();
+        let chosen = choose(&devices, hints, &self.skip_hints);
+        let chooses_array = (self.inventory.arrays()).any(|array| chosen == Choice::Disk(array))
+            && (hints.is_some() || self.node.system_disk().is_none());
+        let has_only_data = |array: &Device| {
+            self.is_on_other_disks(array) && !hints.is_some_and(|hints| array.may_fit(hints))
+        };
+        (chooses_array || self.raid.has_software()) && !self.inventory.arrays().all(has_only_data)
     }
-    let volume = match is_software(root) {
-        true => find_root_volume(node, inventory).ok()?,
-        false => {
+
+    /// Whether the root volume is gone, and `target_raid_config` identifies disks that are in none
+    /// of the remaining arrays. The agent can then create it without deleting those.
+    #[must_use]
+    pub fn has_room_for_root_volume(&self) -> bool {
+        let target = RaidConfig::of(&self.node.target_raid_config);
+        // After a replacement, a name or a size can fit a data disk.
+        let may_be_wanted = |disk: &&Device| {
+            let mut volumes = target.volumes.iter();
+            volumes.any(|volume| !volume.has_identified_members() || volume.may_name(disk))
+        };
+        let is_elsewhere = |array: &Device| {
+            let members = self.inventory.members(array);
+            members.is_some_and(|members| !members.iter().any(may_be_wanted))
+        };
+        self.inventory.is_listed()
+            && self.find_root_volume() == Err(NoRootVolume::Missing)
+            && self.inventory.arrays().all(is_elsewhere)
+    }
+
+    /// Returns the volume that `raid_config` marks as the root, unless it is kept, or the hints
+    /// choose another place. A present system can be on another disk, and the volume can then have
+    /// its data.
+    pub(super) fn marked_root_volume(&self) -> Option<&Device> {
+        let root = self.raid.root_volume()?;
+        let volume = if root.is_software {
+            self.find_root_volume().ok()?
+        } else {
             // A BMC can round the size.
-            let gib = root["size_gb"].as_u64()?;
-            let has_size = |disk: &&Value| (Disk::of(disk).size >> 30).abs_diff(gib) <= 1;
-            let [only] = Vec::from_iter(own(inventory).filter(has_size))[..] else {
+            let gib = root.fixed_bytes()? >> 30;
+            let has_size = |device: &&Device| (device.disk.size >> 30).abs_diff(gib) <= 1;
+            let [only] = Vec::from_iter(self.inventory.local().filter(has_size))[..] else {
                 return None;
             };
             only
-        }
-    };
-    let is_wanted = hints(node).is_none_or(|hints| fit_a_member(&hints, inventory, volume));
-    let skipped = [skip_hints(node), added_hints(node, inventory)].concat();
-    (is_wanted && is_skipped(&skipped, volume) == Some(false)).then_some(volume)
+        };
+        // A hint that names no single disk, such as a size, means the array of a fitting member.
+        let means_volume = |hints: &Hints| {
+            let mut members = self.inventory.members(volume).into_iter().flatten();
+            !hints.contains_key("name")
+                && !names_one_disk(hints)
+                && members.any(|it| it.fits(hints))
+        };
+        let is_wanted = self.hints.as_ref().is_none_or(means_volume);
+        (is_wanted && volume.is_writable() && self.node.instances() != Instances::Present)
+            .then_some(volume)
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disks::SystemDisk;
+    use crate::disks::DiskInventory;
     use crate::json::Json;
+    use crate::node::record::NodeRecord;
     use NoRootVolume::{Missing, Several};
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     #[test]
     fn the_size_of_the_array_outlasts_its_system_but_not_a_new_raid_or_a_newly_skipped_disk() {
-        let inventory = json!({"disks": [{"name": "/dev/md0", "size": 7}]});
+        let inventory = DiskInventory::of_list(&json!([{"name": "/dev/md0", "size": 7}]));
         let mut deployed = NodeRecord::default();
-        deployed.edit_disks(|disks| disks.system = SystemDisk::named(&inventory, "/dev/md0"));
+        deployed.edit_disks(|disks| disks.system = inventory.as_system_disk("/dev/md0"));
         let changed = |old: &NodeRecord, change: fn(&mut NodeRecord)| {
             let mut new = old.clone();
             change(&mut new);
@@ -231,20 +209,21 @@ mod tests {
 
     #[test]
     fn an_array_on_other_known_disks_has_only_data_unless_it_had_the_system() {
-        let root = json!({"is_root_volume": true, "physical_disks": [{"serial": "A"}]});
+        let root = json!({"controller": "software", "is_root_volume": true, "physical_disks": [{"serial": "A"}]});
         let config = json!({"logical_disks": [root]}).to_string();
         for (member, written, expected) in [("C", 9, true), ("C", 7, false), ("A", 9, false)] {
             let disk = json!({"name": "/dev/sda", "serial": member});
-            let mut inventory = json!({"disks": [disk, {"name": "/dev/md127", "size": 7}]});
-            crate::disks::add_lsblk(&mut inventory, r#"KNAME="md127" PKNAME="sda""#);
+            let mut inventory =
+                DiskInventory::of_list(&json!([disk, {"name": "/dev/md127", "size": 7}]));
+            inventory.add_lsblk(r#"KNAME="md127" PKNAME="sda""#);
             let mut node = NodeRecord {
                 raid_config: Json::parse(&config).unwrap(),
                 ..NodeRecord::default()
             };
-            let known = crate::disks::counted(&node, &inventory);
+            let known = crate::disks::tests::counted(&node, &inventory);
             node.edit_disks(|one| (one.known, one.system_array_bytes) = (known, Some(written)));
             assert_eq!(
-                has_only_data_arrays(&node, &inventory),
+                !MachineDisks::of(&node, &inventory).needs_its_arrays(),
                 expected,
                 "{member} {written}"
             );
@@ -291,9 +270,8 @@ mod tests {
                 let (name, mib) = disk.split_once(':').unwrap();
                 json!({"name": format!("/dev/{name}"), "serial": name, "size": mib.parse::<u64>().unwrap() << 20})
             });
-            let inventory = json!({"disks": Vec::from_iter(disks)});
-            let chosen = find_root_volume(&node, &inventory);
-            let chosen = chosen.map(|array| array["serial"].as_str().unwrap());
+            let machine = MachineDisks::of(&node, &DiskInventory::of_list(&disks.collect()));
+            let chosen = machine.find_root_volume().map(|array| &*array.disk.serial);
             assert_eq!(chosen, expected, "{config} {found}");
         }
     }

@@ -1,17 +1,14 @@
 //! Decides when the disks are erased, so that no project can read another holder's data (ADR 80).
 
-use super::count::{disks, own};
-use super::holder::uses_disks;
-use super::lsblk::BlockDevice;
-use super::node::{is_skipped, skip_hints};
-use super::record::{Disk, Holder, Unerased, UnerasedDisk};
-use super::remote::is_kept;
+use super::classify::MachineDisks;
+use super::inventory::Device;
+use super::record::{Holder, Unerased, UnerasedDisk};
 use super::steps::{CleaningSteps, Separation};
 use crate::hardware::{DeployInterface, Provided};
 use crate::node::protection::ProtectionKind;
 use crate::node::provision::ProvisionState::Available;
+use crate::node::ramdisk::is_live;
 use crate::node::record::NodeRecord;
-use serde_json::Value;
 
 /// Where the disks go next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,52 +45,24 @@ impl Occasion {
         holders.all().find(self.rule(node, separation)).cloned()
     }
 
-    /// Like [`Self::foreign_data`], for a disk that an erasure has not reached, and that an agent
-    /// with this `inventory` can erase.
+    /// Like [`Self::foreign_data`], for a disk that an erasure has not reached, and that the agent
+    /// can erase now.
     #[must_use]
-    pub fn returned_data(
-        self,
-        node: &NodeRecord,
-        separation: Separation,
-        inventory: &Value,
-    ) -> Option<Holder> {
-        let hints = skip_hints(node);
-        let count = |disk: &Disk| {
-            let is_writable = |entry: &&Value| {
-                is_skipped(&hints, entry) == Some(false)
-                    && BlockDevice::of(entry).is_none_or(|one| !one.is_read_only)
-            };
-            disk.count_in(&Vec::from_iter(
-                own(inventory).filter(is_writable).map(Disk::of),
-            ))
-        };
-        let has_returned = |one: &&UnerasedDisk| match one.cause {
-            Unerased::Missing(alike) => count(&one.disk) > alike,
-            Unerased::ReadOnly => count(&one.disk) > 0,
+    pub fn returned_data(self, disks: &MachineDisks<'_>, separation: Separation) -> Option<Holder> {
+        let is_erasable = |device: &&Device| device.is_writable() && !device.is_read_only();
+        let local = disks.inventory.local().filter(is_erasable);
+        let local = Vec::from_iter(local.map(|device| &device.disk));
+        let has_returned = |unerased: &&UnerasedDisk| match unerased.cause {
+            Unerased::Missing(alike) => unerased.disk.count_in(local.iter().copied()) > alike,
+            Unerased::ReadOnly => unerased.disk.count_in(local.iter().copied()) > 0,
             Unerased::BesideArray => false,
-            Unerased::Shared => disks(inventory).any(|entry| {
-                Disk::of(entry).is_same(&one.disk)
-                    && !is_kept(node, entry)
-                    && is_skipped(&hints, entry) == Some(false)
-            }),
+            Unerased::Shared => (disks.inventory.disks())
+                .any(|device| device.disk.is_same(&unerased.disk) && device.is_writable()),
         };
-        let returned = node.holders().unerased.iter().filter(has_returned);
-        returned
-            .map(|one| &one.holder)
-            .find(self.rule(node, separation))
-            .cloned()
+        let returned = disks.node.holders().unerased.iter().filter(has_returned);
+        let mut holders = returned.map(|unerased| &unerased.holder);
+        holders.find(self.rule(disks.node, separation)).cloned()
     }
-}
-
-/// Whether a disk has data that the agent can erase only after it has taken an array apart.
-pub(super) fn is_beside_array(entry: &Value) -> bool {
-    BlockDevice::of(entry).is_some_and(|one| one.is_raid_member && one.has_room_beside_members())
-}
-
-/// Whether an agent's inventory has room for data beside a member of an array.
-#[must_use]
-pub fn has_data_beside_array(inventory: &Value) -> bool {
-    disks(inventory).any(is_beside_array)
 }
 
 impl NodeRecord {
@@ -163,7 +132,7 @@ impl Provided {
             ));
         }
         match Occasion::Deployment.foreign_data(node, self.separation) {
-            Some(holder) if !may_erase || !uses_disks(node) => Err(format!(
+            Some(holder) if !may_erase || is_live(node) => Err(format!(
                 "its disks have data of {holder}, which {next} must not read, and this deployment erases no disk. Run `baton release NAME --erase` first"
             )),
             _ => Ok(()),

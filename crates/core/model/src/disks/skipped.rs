@@ -1,73 +1,68 @@
-//! What `skip_block_devices` keeps besides the disks that the agent matches with it.
+//! Extends `skip_block_devices` by what the agent would not skip by itself, and compares it with
+//! the volumes of a controller.
 
-use super::array::arrays_on;
-use super::count::{arrays, disks};
-use super::lsblk::BlockDevice;
-use super::node::{any_of, is_skipped, skip_hints};
+use super::classify::{MachineDisks, any_of};
+use super::inventory::{Access, Device};
 use super::record::Disk;
-use crate::hardware::root_device::choice::{Hints, has_other_link, matches};
+use crate::hardware::root_device::choice::Hints;
 use crate::machine::Volume;
 use crate::node::record::NodeRecord;
 use serde_json::{Value, json};
 
-/// Returns the disks of an inventory that `skip_block_devices` names.
-fn skipped_disks<'a>(node: &NodeRecord, inventory: &'a Value) -> Vec<&'a Value> {
-    let hints = skip_hints(node);
-    Vec::from_iter(disks(inventory).filter(|entry| is_skipped(&hints, entry) == Some(true)))
+fn hint(key: &str, value: impl Into<Value>) -> Hints {
+    Hints::from_iter([(key.to_owned(), value.into())])
 }
 
-/// Whether `skip_block_devices` names disks that the agent's RAID steps would take. These steps
-/// obey only entries with `volume_name`, and a node with such an entry relies on that.
-#[must_use]
-pub fn has_skipped_disks(node: &NodeRecord, inventory: &Value) -> bool {
-    let hints = skip_hints(node);
-    !hints.iter().any(|hints| hints.contains_key("volume_name"))
-        && !skipped_disks(node, inventory).is_empty()
-}
-
-/// Returns the arrays on skipped disks.
-#[must_use]
-pub fn skipped_arrays<'a>(node: &NodeRecord, inventory: &'a Value) -> Vec<&'a Value> {
-    match &skipped_disks(node, inventory)[..] {
-        [] => Vec::new(),
-        skipped => arrays_on(node, inventory, skipped),
+impl MachineDisks<'_> {
+    /// Returns the entries that the agent gets beside the node's own: for the kept remote disks,
+    /// for the arrays on skipped disks, and for a disk that an entry names by its other link.
+    pub(super) fn added_skip_hints(&self) -> Vec<Hints> {
+        let mut added = self.remote_skip_hints();
+        for array in self.skipped_arrays() {
+            added.push(array.hint("name"));
+            added.push(hint("name", format!("<in> {}p", array.path())));
+        }
+        let is_missed = |disk: &&Device| self.skip_hints.iter().any(|it| disk.has_other_link(it));
+        let missed = self.inventory.disks().filter(is_missed);
+        added.extend(missed.map(|disk| disk.hint("name")));
+        added
     }
-}
 
-/// Whether the agent's deletion of software RAID, which ignores `skip_block_devices`, certainly
-/// writes to nothing that this property names.
-#[must_use]
-pub fn skips_no_raid(node: &NodeRecord, inventory: &Value) -> bool {
-    let hints = skip_hints(node);
-    let is_given_up = |entry: &Value| is_skipped(&hints, entry) == Some(false);
-    let is_no_member = |disk: &Value| BlockDevice::of(disk).is_some_and(|one| !one.is_raid_member);
-    hints.is_empty()
-        || arrays(inventory).next().is_some()
-            && arrays(inventory).all(is_given_up)
-            && disks(inventory).all(|disk| is_given_up(disk) || is_no_member(disk))
-}
-
-/// Returns entries for `skip_block_devices` that match what the agent would not skip by itself:
-/// [`skipped_arrays`] with their partitions, and a disk that is named by its other link.
-pub(super) fn added_hints(node: &NodeRecord, inventory: &Value) -> Vec<Hints> {
-    let own = skip_hints(node);
-    if own.is_empty() {
-        return Vec::new();
+    /// Returns entries that match the kept remote disks with their partitions, and no other disk.
+    /// Without an inventory, they have only the identifiers of an earlier boot.
+    fn remote_skip_hints(&self) -> Vec<Hints> {
+        let (kept, mut others): (Vec<_>, Vec<_>) =
+            (self.inventory.devices()).partition(|device| device.access == Access::KeptRemote);
+        let own = self.node.remote_disks().iter();
+        let own = own.filter(|remote| remote.kept.is_none());
+        let own = Vec::from_iter(own.map(|remote| Device::of_record(&remote.disk.with_wwn())));
+        others.extend(&own);
+        let mut candidates = Vec::new();
+        for remote in self.node.kept_disks() {
+            candidates.push(("serial", remote.disk.disk.serial.to_string()));
+            candidates.push(("wwn_with_extension", remote.disk.wwn.to_string()));
+        }
+        for device in kept {
+            candidates.push(("name", device.path().to_owned()));
+            // The name of a partition begins with that of its disk.
+            candidates.push(("name", format!("<in> {}", device.path())));
+        }
+        candidates.retain(|(_, value)| !value.is_empty());
+        let mut entries = Vec::new();
+        for entry in candidates.into_iter().map(|(key, value)| hint(key, value)) {
+            if !others.iter().any(|other| other.may_fit(&entry)) && !entries.contains(&entry) {
+                entries.push(entry);
+            }
+        }
+        entries
     }
-    let names = skipped_arrays(node, inventory).into_iter().map(Disk::of);
-    let names = names.flat_map(|array| [array.name.to_string(), format!("<in> {}p", array.name)]);
-    let missed = disks(inventory).filter(|disk| own.iter().any(|one| has_other_link(disk, one)));
-    let names = names.chain(missed.map(|disk| Disk::of(disk).name.into()));
-    Vec::from_iter(names.map(|name| Hints::from_iter([("name".to_owned(), name.into())])))
 }
 
 /// Whether one hint fits a controller's volume, which an agent may have shown as the disk `known`;
 /// `None` if neither that agent nor the BMC shows that.
-fn fits(volume: &Volume, known: Option<&Disk>, key: &str, hint: &Value) -> Option<bool> {
-    let with = |value: Value| {
-        let hints = Hints::from_iter([(key.to_owned(), hint.clone())]);
-        matches(&json!({key: value}), &hints)
-    };
+fn fits(volume: &Volume, known: Option<&Disk>, key: &str, wanted: &Value) -> Option<bool> {
+    let hints = hint(key, wanted.clone());
+    let with = |value: Value| Device::of(json!({key: value})).matches(&hints);
     let non_empty = |text: &str| (!text.is_empty()).then(|| text.into());
     match key {
         "wwn" | "wwn_with_extension" => with(format!("0x{}", volume.wwn.as_ref()?).into()),
@@ -77,9 +72,9 @@ fn fits(volume: &Volume, known: Option<&Disk>, key: &str, hint: &Value) -> Optio
             let mut sizes = [gib, gib + 1].into_iter();
             (sizes.all(|gib| with((gib << 30).into()) == Some(false))).then_some(false)
         }
-        "serial" => known.and_then(|disk| with(non_empty(&disk.serial)?)),
-        "model" => known.and_then(|disk| with(non_empty(&disk.model)?)),
-        "volume_name" => Some(*hint == *volume.name),
+        "serial" => with(non_empty(&known?.serial)?),
+        "model" => with(non_empty(&known?.model)?),
+        "volume_name" => Some(*wanted == *volume.name),
         _ => None,
     }
 }
@@ -94,23 +89,18 @@ impl NodeRecord {
             let mut known = self.known_disks().iter();
             known.find(|disk| disk.wwn.eq_ignore_ascii_case(&wwn))
         });
-        let names = |hints: &Hints| {
-            let all = hints
-                .iter()
-                .map(|(key, hint)| fits(volume, known, key, hint));
-            let all = Vec::from_iter(all);
-            match all.contains(&Some(false)) {
-                true => Some(false),
-                false => (!all.contains(&None)).then_some(true),
-            }
-        };
-        any_of(skip_hints(self).iter().map(names))
+        any_of(self.skip_hints().iter().map(|hints| {
+            let differs = |(key, wanted): (&String, _)| Some(!fits(volume, known, key, wanted)?);
+            Some(!any_of(hints.iter().map(differs))?)
+        }))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::disks::DiskInventory;
+    use crate::disks::classify::is_skipped;
     use crate::json::Json;
 
     #[test]
@@ -119,7 +109,8 @@ mod tests {
             properties: Json::parse(r#"{"skip_block_devices": [{"serial": "CEPH"}]}"#).unwrap(),
             ..NodeRecord::default()
         };
-        let disk = |wwn, serial| Disk::of(&json!({"wwn_with_extension": wwn, "serial": serial}));
+        let disk =
+            |wwn, serial| Device::of(json!({"wwn_with_extension": wwn, "serial": serial})).disk;
         let known = [disk("0x6a", "ROOT"), disk("0x6b", "CEPH"), disk("0x6c", "")];
         node.edit_disks(|disks| disks.known = known.into());
         let skips = |wwn: &str| {
@@ -159,9 +150,9 @@ mod tests {
             let disks = sizes.map(|(name, mib): (_, u64)| {
                 json!({"name": format!("/dev/{name}"), "serial": name, "size": mib << 20})
             });
-            let hints = added_hints(&node, &json!({"disks": disks}));
+            let machine = MachineDisks::of(&node, &DiskInventory::of_list(&json!(disks)));
             assert_eq!(
-                is_skipped(&hints, &disks[4]),
+                is_skipped(&machine.added_skip_hints(), &machine.inventory.devices[4]),
                 Some(is_kept),
                 "{skipped} {array}"
             );

@@ -1,312 +1,227 @@
-//! Records which disks a software RAID has, and finds them again after an erasure (ADR 74).
+//! Chooses the members of a software RAID, records them, and finds them again after an erasure
+//! (ADR 74).
 //!
 //! The agent returns the request as its result, and a request without `physical_disks` means all
 //! disks of that boot. So baton adds the members before it stores `raid_config`.
 
-use super::count::{arrays, disks, entries, is_known, own};
-use super::lsblk;
-use super::node::{hints, is_skipped, skip_hints};
-use super::record::Disk;
-use crate::hardware::root_device::choice::{
-    Choice, choose, hints_in, matches, names_one_disk, slot,
-};
-use crate::json::Json;
-use crate::node::record::NodeRecord;
-use serde_json::{Value, json};
+use super::classify::MachineDisks;
+use super::inventory::{Device, DiskInventory};
+use super::raid_config::{LogicalDisk, RaidConfig};
+use crate::hardware::root_device::choice::{Hints, names_one_disk};
 
 /// What identifies a disk at every boot, best first.
 const IDENTIFIERS: [&str; 4] = ["serial", "wwn_with_extension", "wwn", "by_path"];
 
-/// Returns the volumes of a RAID configuration.
-#[must_use]
-pub fn volumes(config: &Json) -> Vec<Value> {
-    match config.to_map().remove("logical_disks") {
-        Some(Value::Array(volumes)) => volumes,
-        _ => Vec::new(),
-    }
+/// Returns a hint that fits `disk`, and no other of `all`. The name is the last resort.
+fn identify(disk: &Device, all: &[&Device]) -> Hints {
+    let is_unique = |hint: &Hints| all.iter().filter(|other| other.fits(hint)).count() == 1;
+    let mut hints = IDENTIFIERS.into_iter().map(|key| disk.hint(key));
+    let found = hints.find(|hint| disk.fits(hint) && is_unique(hint));
+    found.unwrap_or_else(|| disk.hint("name"))
 }
 
-pub(super) fn is_software(volume: &Value) -> bool {
-    volume["controller"] == "software"
-}
-
-fn software_volumes(config: &Json) -> Vec<Value> {
-    volumes(config).into_iter().filter(is_software).collect()
-}
-
-/// Whether a RAID configuration has volumes, and all of them are software RAID.
-#[must_use]
-pub fn is_software_raid(config: &Json) -> bool {
-    let all = volumes(config);
-    !all.is_empty() && all.iter().all(is_software)
-}
-
-/// Whether a RAID configuration has a software RAID.
-#[must_use]
-pub fn has_software_raid(config: &Json) -> bool {
-    volumes(config).iter().any(is_software)
-}
-
-/// Returns a RAID configuration with `software` in place of its software volumes.
-#[must_use]
-pub fn with_software_raid(config: &Json, software: &[Value]) -> Json {
-    let mut all = volumes(config);
-    all.retain(|volume| !is_software(volume));
-    all.extend_from_slice(software);
-    if all.is_empty() {
-        return Json::EMPTY;
-    }
-    let mut config = config.to_map();
-    config.insert("logical_disks".to_owned(), all.into());
-    Json::from_map(&config)
-}
-
-/// Returns the hints in `physical_disks` of a volume.
-fn members(volume: &Value) -> &[Value] {
-    volume["physical_disks"].as_array().map_or(&[], |all| all)
-}
-
-/// Returns the hints in `physical_disks` of all software volumes.
-pub(super) fn named_members(config: &Json) -> Vec<Value> {
-    let all = software_volumes(config);
-    all.iter().flat_map(members).cloned().collect()
-}
-
-pub(super) fn may_name(member: &Value, entry: &Value) -> bool {
-    let hints = member.as_object();
-    hints.is_none_or(|hints| matches(entry, hints) != Some(false))
-}
-
-fn names(member: &Value, entry: &Value) -> bool {
-    let hints = member.as_object();
-    hints.is_some_and(|hints| matches(entry, hints) == Some(true))
-}
-
-fn is_identifier(member: &Value) -> bool {
-    member.as_object().is_some_and(names_one_disk)
-}
-
-fn has_identified_members(volume: &Value) -> bool {
-    !members(volume).is_empty() && members(volume).iter().all(is_identifier)
-}
-
-/// Returns a hint that fits `disk`, and no other of `disks`. The name is the last resort.
-fn identify(disk: &Value, disks: &[&Value]) -> Value {
-    let keys = IDENTIFIERS.into_iter();
-    let mut hints = keys.map(|key| json!({key: disk[key]}));
-    let is_unique = |hint: &Value| disks.iter().filter(|one| names(hint, one)).count() == 1;
-    let found = hints.find(|hint| names(hint, disk) && is_unique(hint));
-    found.unwrap_or_else(|| json!({"name": disk["name"]}))
-}
-
-/// Returns the volume with the members that the agent chooses among `disks`: for each hint the
-/// first fit that is left, and without hints all (`raid_utils.py`, `get_block_devices_for_raid`).
-/// `all` has the disks from which the members must differ.
-fn with_chosen_members(volume: &Value, disks: &[&Value], all: &[&Value]) -> Option<Value> {
+/// Names the members that the agent chooses among `disks`: for each hint the first fit that is
+/// left, and without hints all (`raid_utils.py`, `get_block_devices_for_raid`). `all` has the disks
+/// from which the members must differ. Returns `None` if there are too few.
+fn choose_members(volume: &mut LogicalDisk, disks: &[&Device], all: &[&Device]) -> Option<()> {
     let mut left = disks.to_vec();
-    let mut take = |member: &Value| {
-        let fits = disks.iter().filter(|disk| names(member, disk)).count();
-        if is_identifier(member) && fits <= 1 {
-            left.retain(|disk| !names(member, disk));
-            return Some(member.clone());
+    for member in &mut volume.members {
+        if names_one_disk(member) && disks.iter().filter(|disk| disk.fits(member)).count() <= 1 {
+            left.retain(|disk| !disk.fits(member));
+        } else {
+            let first = left.iter().position(|disk| disk.may_fit(member))?;
+            *member = identify(left.remove(first), all);
         }
-        let first = left.iter().position(|disk| may_name(member, disk))?;
-        Some(identify(left.remove(first), all))
-    };
-    let chosen: Vec<Value> = match members(volume) {
-        [] => disks.iter().map(|disk| identify(disk, all)).collect(),
-        hints => hints.iter().map(&mut take).collect::<Option<_>>()?,
-    };
-    let mut volume = volume.clone();
-    volume["physical_disks"] = chosen.into();
-    (members(&volume).len() >= 2).then_some(volume)
+    }
+    if volume.members.is_empty() {
+        volume.members = disks.iter().map(|disk| identify(disk, all)).collect();
+    }
+    (volume.members.len() >= 2).then_some(())
 }
 
-/// Returns the RAID configuration that an agent with this `inventory` has just created, with the
-/// members of its software volumes.
-#[must_use]
-pub fn with_members(config: &Json, inventory: &Value) -> Json {
-    let disks = Vec::from_iter(disks(inventory));
-    let all = software_volumes(config).into_iter();
-    let all = all.map(|volume| with_chosen_members(&volume, &disks, &disks));
-    match all.collect::<Option<Vec<_>>>() {
-        Some(all) if !all.is_empty() => with_software_raid(config, &all),
-        _ => config.clone(),
+impl DiskInventory {
+    /// Returns the software volumes of `config` with the members that this agent gives them.
+    #[must_use]
+    pub fn with_chosen_members(&self, config: RaidConfig) -> RaidConfig {
+        let requested = config.into_software();
+        let disks = Vec::from_iter(self.disks());
+        let mut chosen = requested.clone();
+        let mut volumes = chosen.volumes.iter_mut();
+        let result = volumes.try_for_each(|volume| choose_members(volume, &disks, &disks));
+        result.map_or(requested, |()| chosen)
     }
 }
 
-/// Returns the volumes of a record that does not identify their members. These are among the disks
-/// that the machine is known to have had, whatever was added since.
-fn with_known_members(node: &NodeRecord, wanted: &[Value], today: &[&Value]) -> Option<Vec<Value>> {
-    let (mut left, mut then, mut all) = (today.to_vec(), Vec::new(), Vec::new());
-    for known in node.known_disks() {
-        let Disk { model, serial, .. } = known;
-        let mut entry = match left.iter().position(|one| known.is_same(&Disk::of(one))) {
-            Some(at) => left.remove(at).clone(),
-            None if serial.is_empty() => return None,
-            None => json!({"model": model, "serial": serial, "size": known.size, "wwn": known.wwn}),
+impl MachineDisks<'_> {
+    /// Returns a RAID configuration whose software volumes take no kept disk. The agent's RAID
+    /// steps ignore `skip_block_devices`.
+    ///
+    /// # Errors
+    /// A member fits only a kept disk.
+    pub fn without_kept_members(&self, mut config: RaidConfig) -> Result<RaidConfig, &'static str> {
+        let all = Vec::from_iter(self.inventory.disks());
+        let (kept, free): (Vec<&Device>, Vec<_>) = all.iter().partition(|disk| disk.is_kept());
+        for volume in config.volumes.iter_mut().filter(|it| it.is_software) {
+            if volume.members.is_empty() && free.is_empty() {
+                return Err("baton cannot tell which disks its software RAID may use");
+            } else if volume.members.is_empty() {
+                volume.members = free.iter().map(|disk| identify(disk, &all)).collect();
+            } else if kept.iter().any(|disk| volume.may_name(disk)) {
+                let mut left = free.clone();
+                for member in &mut volume.members {
+                    let first = left.iter().position(|disk| disk.fits(member));
+                    let first = first.ok_or("its software RAID could take a disk that is kept")?;
+                    *member = identify(left.remove(first), &all);
+                }
+            }
+        }
+        Ok(config)
+    }
+
+    /// Returns the software volumes of `raid_config` as the agent can create them again: on their
+    /// own members, or on their replacements. A corrected `target_raid_config` names a replacement.
+    /// Returns `None` if there are no such volumes, or if a member is unknown or gone.
+    #[must_use]
+    pub fn renewed_software_raid(&self) -> Option<RaidConfig> {
+        let mut recorded = self.raid.clone().into_software();
+        // The agent matches only the link of a slot that it reports in this boot.
+        for member in recorded.members_mut() {
+            if let Some(disk) = self.inventory.disks().find(|it| it.has_other_link(member)) {
+                member.extend(disk.hint("by_path"));
+            }
+        }
+        if recorded.volumes.is_empty() || !self.inventory.is_listed() {
+            return recorded.has_identified_members().then_some(recorded);
+        } else if !recorded.has_identified_members() {
+            self.identify_known_members(&mut recorded)?;
+        }
+        let is_complete = |config: &RaidConfig| config.members().all(|it| self.may_have(it));
+        let target = RaidConfig::of(&self.node.target_raid_config).into_software();
+        if !is_complete(&recorded) && target.has_identified_members() && is_complete(&target) {
+            return Some(target);
+        }
+        self.replace_lost_members(&mut recorded)?;
+        Some(recorded)
+    }
+
+    fn may_have(&self, member: &Hints) -> bool {
+        self.inventory.disks().any(|disk| disk.may_fit(member))
+    }
+
+    /// Completes a record that does not identify its members. These are among the disks that the
+    /// machine is known to have had, whatever was added since.
+    fn identify_known_members(&self, recorded: &mut RaidConfig) -> Option<()> {
+        let today = Vec::from_iter(self.inventory.disks());
+        let mut added = today.clone();
+        let mut former = Vec::new();
+        for known in self.node.known_disks() {
+            let device = match added.iter().position(|device| known.is_same(&device.disk)) {
+                Some(position) => added.remove(position).clone(),
+                None if known.serial.is_empty() => return None,
+                None => Device::of_record(known),
+            };
+            // A hint with a name has meant the name of that time.
+            let alike = today.iter().filter(|it| it.disk.serial == known.serial);
+            if !known.serial.is_empty() && alike.count() < 2 {
+                former.push(device.renamed(&known.name));
+            } else {
+                former.push(device);
+            }
+        }
+        let all = Vec::from_iter(former.iter().chain(added));
+        // A machine with two disks leaves no choice.
+        let disks = match former[..] {
+            [] if today.len() == 2 => today,
+            _ => Vec::from_iter(&former),
         };
-        // A hint with a name has meant the name of that time.
-        if !serial.is_empty() && today.iter().filter(|one| one["serial"] == **serial).count() < 2 {
-            entry["name"] = (*known.name).into();
-        }
-        then.push(entry);
+        let volumes = recorded.volumes.iter_mut();
+        let mut unidentified = volumes.filter(|volume| !volume.has_identified_members());
+        unidentified.try_for_each(|volume| choose_members(volume, &disks, &all))
     }
-    all.extend(then.iter().chain(left));
-    // A machine with two disks leaves no choice.
-    let disks = match node.known_disks() {
-        [] if today.len() == 2 => today.to_vec(),
-        _ => Vec::from_iter(&then),
-    };
-    let identified = |volume: &Value| match has_identified_members(volume) {
-        true => Some(volume.clone()),
-        false => with_chosen_members(volume, &disks, &all),
-    };
-    wanted.iter().map(identified).collect()
-}
 
-/// Returns the disks of the running arrays that have one of the `named` members. If all of these
-/// were replaced, the only array with the size of the system's counts.
-fn joined_disks<'a>(node: &NodeRecord, named: &[Value], inventory: &'a Value) -> Vec<&'a Value> {
-    let is_named = |disk: &&Value| named.iter().any(|member| names(member, disk));
-    let of_arrays = arrays(inventory).filter_map(|array| lsblk::members(inventory, array));
-    let joined = Vec::from_iter(of_arrays.filter(|all| all.iter().any(is_named)).flatten());
-    let has_system = |array: &&Value| node.system_array_bytes() == Some(Disk::of(array).size);
-    let systems = Vec::from_iter(arrays(inventory).filter(has_system));
-    match systems[..] {
-        [only] if !disks(inventory).any(|disk| is_named(&disk)) => {
-            let members = lsblk::members(inventory, only).unwrap_or_default();
-            // Its disks have data, unless they have come since.
-            Vec::from_iter(members.into_iter().filter(|disk| !is_known(node, disk)))
+    /// Returns the disks of the running arrays that have one of the `named` members. If all of
+    /// these were replaced, the only array with the size of the system's counts.
+    fn joined_disks(&self, named: &[Hints]) -> Vec<&Device> {
+        let is_named = |disk: &&Device| named.iter().any(|member| disk.fits(member));
+        match self.system_arrays()[..] {
+            [only] if !self.inventory.disks().any(|disk| is_named(&disk)) => {
+                // Only a new disk can replace a member; a known one may hold data.
+                let members = self.inventory.members(only).into_iter().flatten();
+                members.filter(|disk| !self.is_known(disk)).collect()
+            }
+            _ => {
+                let arrays = (self.inventory.arrays()).filter_map(|it| self.inventory.members(it));
+                let joined = arrays.filter(|members| members.iter().any(is_named));
+                joined.flatten().collect()
+            }
         }
-        _ => joined,
     }
-}
 
-/// Puts another disk in the place of each member that is gone: one that has joined the array, else
-/// the new one that is nearest in size and large enough. Returns `None` if there are too few.
-fn with_replacements(
-    node: &NodeRecord,
-    mut wanted: Vec<Value>,
-    inventory: &Value,
-) -> Option<Vec<Value>> {
-    let (today, known, skipped) = (
-        Vec::from_iter(disks(inventory)),
-        node.known_disks(),
-        skip_hints(node),
-    );
-    let named = Vec::from_iter(wanted.iter().flat_map(members).cloned());
-    let joined = joined_disks(node, &named, inventory);
-    let is_spare = |entry: &&Value| {
-        (joined.contains(entry) || !known.is_empty() && !is_known(node, entry))
-            && !named.iter().any(|member| may_name(member, entry))
-            && is_skipped(&skipped, entry) == Some(false)
-    };
-    let mut spares = Vec::from_iter(own(inventory).filter(is_spare));
-    for member in &named {
-        let has_member = |volume: &&Value| members(volume).contains(member);
-        let is_present = today.iter().any(|entry| may_name(member, entry));
-        let Some(volume) = wanted.iter().find(has_member).filter(|_| !is_present) else {
-            continue;
+    /// Puts another disk in the place of each member that is gone: one that has joined the array,
+    /// else the new one that is nearest in size and large enough. Returns `None` if there are too
+    /// few.
+    fn replace_lost_members(&self, config: &mut RaidConfig) -> Option<()> {
+        let today = Vec::from_iter(self.inventory.disks());
+        let known = self.node.known_disks();
+        let named = Vec::from_iter(config.members().cloned());
+        let joined = self.joined_disks(&named);
+        let is_spare = |disk: &&Device| {
+            (joined.contains(disk) || !known.is_empty() && !self.is_known(disk))
+                && !named.iter().any(|member| disk.may_fit(member))
+                && disk.is_writable()
         };
-        let is_peer = |entry: &&&Value| members(volume).iter().any(|one| may_name(one, entry));
-        let peers = today.iter().filter(is_peer).map(|one| Disk::of(one).size);
-        let former = known.iter().find(|one| member["serial"] == *one.serial);
-        let size = former.map(|one| one.size).or(peers.min());
-        let distance = |spare: &Value| match joined.contains(&spare) {
-            true => Some(None),
-            // Disks of one nominal size differ by a few percent.
-            false => size
-                .filter(|size| Disk::of(spare).size >= size - size / 10)
-                .map(|size| Some(Disk::of(spare).size.abs_diff(size))),
-        };
-        let distances = spares.iter().enumerate();
-        let (_, nearest) = (distances.filter_map(|(at, one)| Some((distance(one)?, at)))).min()?;
-        let spare = identify(spares.remove(nearest), &today);
-        let lists = wanted.iter_mut();
-        let lists = lists.filter_map(|one| one.get_mut("physical_disks")?.as_array_mut());
-        for place in lists.flatten().filter(|place| *place == member) {
-            place.clone_from(&spare);
+        let mut spares = Vec::from_iter(self.inventory.local().filter(is_spare));
+        for lost in named.iter().filter(|member| !self.may_have(member)) {
+            let Some(volume) = config.volumes.iter().find(|it| it.members.contains(lost)) else {
+                continue;
+            };
+            let peers = today.iter().filter(|disk| volume.may_name(disk));
+            let serial = lost.get("serial").and_then(|serial| serial.as_str());
+            let former = known.iter().find(|disk| Some(&*disk.serial) == serial);
+            let size = former.map(|disk| disk.size);
+            let size = size.or(peers.map(|peer| peer.disk.size).min());
+            let distance = |spare: &Device| {
+                if joined.contains(&spare) {
+                    return Some(None);
+                }
+                // Disks of one nominal size differ by a few percent.
+                let size = size.filter(|size| spare.disk.size >= size - size / 10)?;
+                Some(Some(spare.disk.size.abs_diff(size)))
+            };
+            let distances =
+                (spares.iter().zip(0..)).filter_map(|(it, at)| Some((distance(it)?, at)));
+            let (_, nearest) = distances.min()?;
+            let replacement = identify(spares.remove(nearest), &today);
+            for member in config.members_mut().filter(|member| *member == lost) {
+                member.clone_from(&replacement);
+            }
         }
+        Some(())
     }
-    Some(wanted)
-}
-
-/// Gives each member with `by_path` the link of its slot that the agent reports today.
-fn with_present_links(mut volumes: Vec<Value>, today: &[&Value]) -> Vec<Value> {
-    let slot = |entry: &Value| entry["by_path"].as_str().map(slot);
-    let lists = volumes.iter_mut();
-    let lists = lists.filter_map(|one| one.get_mut("physical_disks")?.as_array_mut());
-    for member in lists.flatten().filter(|member| slot(member).is_some()) {
-        if let Some(disk) = today.iter().find(|disk| slot(disk) == slot(member)) {
-            member["by_path"] = disk["by_path"].clone();
-        }
-    }
-    volumes
-}
-
-/// Returns the software volumes of `raid_config` as an agent with this `inventory` can create them
-/// again: on their own members, or on their replacements. A corrected `target_raid_config` names a
-/// replacement. Returns `None` if there are no such volumes, or if a member is unknown or gone.
-#[must_use]
-pub fn software_raid(node: &NodeRecord, inventory: &Value) -> Option<Vec<Value>> {
-    let today = Vec::from_iter(disks(inventory));
-    let recorded = with_present_links(software_volumes(&node.raid_config), &today);
-    let is_identified = |all: &[Value]| !all.is_empty() && all.iter().all(has_identified_members);
-    if recorded.is_empty() || !inventory["disks"].is_array() {
-        return Some(recorded).filter(|all| is_identified(all));
-    }
-    let is_complete = |all: &[Value]| {
-        let mut named = all.iter().flat_map(members);
-        named.all(|member| today.iter().any(|entry| may_name(member, entry)))
-    };
-    let wanted = match is_identified(&recorded) {
-        true => recorded,
-        false => with_known_members(node, &recorded, &today)?,
-    };
-    let target = software_volumes(&node.target_raid_config);
-    if !is_complete(&wanted) && is_identified(&target) && is_complete(&target) {
-        return Some(target);
-    }
-    with_replacements(node, wanted, inventory)
-}
-
-/// Whether the system has run from an array of this `inventory`, or the next one is meant to.
-#[must_use]
-pub fn has_root_array(node: &NodeRecord, inventory: &Value) -> bool {
-    let properties = node.properties.to_map();
-    let hints = hints_in(&node.instance_info.summary_map(), &properties);
-    let skipped = properties.get("skip_block_devices").unwrap_or(&Value::Null);
-    let disks = Vec::from_iter(entries(inventory).cloned());
-    let chosen = choose(&disks, hints.as_ref(), skipped);
-    arrays(inventory).any(|array| {
-        let written = node.system_array_bytes();
-        written.is_some() && array["size"].as_u64() == written
-            || chosen == Choice::Disk(array) && (hints.is_some() || node.system_disk().is_none())
-    })
-}
-
-/// Whether the root device hints name an array that the agent has just created only after another
-/// boot. The agent calls it `/dev/md0`, and the kernel counts from `/dev/md127` down.
-#[must_use]
-pub fn hints_name_assembled_array(node: &NodeRecord) -> bool {
-    let name = hints(node).and_then(|mut hints| hints.remove("name"));
-    name.is_some_and(|name| name.to_string().contains("/dev/md12"))
-}
-
-/// Whether the root device hints identify one disk, although a software RAID has a root volume. An
-/// agent that has created this volume ignores the hints until it boots again.
-#[must_use]
-pub fn hints_overrule_root_volume(node: &NodeRecord) -> bool {
-    let is_root = |volume: &Value| volume["is_root_volume"] == true;
-    software_volumes(&node.raid_config).iter().any(is_root)
-        && hints(node).is_some_and(|hints| names_one_disk(&hints))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disks::counted;
+    use crate::disks::Disk;
+    use crate::json::Json;
+    use crate::node::record::NodeRecord;
+    use serde_json::{Value, json};
+
+    fn counted(node: &NodeRecord, inventory: &Value) -> Box<[Disk]> {
+        MachineDisks::of(node, &DiskInventory::of(inventory)).counted_disks()
+    }
+
+    fn renewed(node: &NodeRecord, inventory: &Value) -> Option<RaidConfig> {
+        let mut disks = DiskInventory::of(inventory);
+        disks.add_lsblk(inventory["lsblk"].as_str().unwrap_or_default());
+        MachineDisks::of(node, &disks).renewed_software_raid()
+    }
+
+    fn with_members(config: &Json, inventory: &Value) -> Json {
+        let chosen = DiskInventory::of(inventory).with_chosen_members(RaidConfig::of(config));
+        chosen.replace_software_in(config)
+    }
 
     /// Each letter is a serial number. The disk `S` is smaller than the others, and `L` is larger.
     fn inventory(serials: &str) -> Value {
@@ -331,7 +246,7 @@ mod tests {
         (node.raid_config, node.target_raid_config) = (recorded.clone(), mirror(target));
         let disks = counted(&node, &inventory(known));
         node.edit_disks(|record| record.known = disks);
-        software_raid(&node, today).map(|all| with_software_raid(recorded, &all))
+        renewed(&node, today).map(|all| all.replace_software_in(recorded))
     }
 
     #[test]
@@ -347,15 +262,15 @@ mod tests {
             let volume =
                 json!({"controller": "software", "physical_disks": [link(recorded), second]});
             let node = NodeRecord {
-                raid_config: with_software_raid(&Json::EMPTY, &[volume]),
+                raid_config: Json::parse(&json!({"logical_disks": [volume]}).to_string()).unwrap(),
                 ..NodeRecord::default()
             };
             let disks = [
                 json!({"name": "/dev/vda", "by_path": link(today)["by_path"]}),
                 json!({"name": "/dev/vdb", "by_path": link("other")["by_path"], "serial": "B"}),
             ];
-            let found = software_raid(&node, &json!({"disks": disks}));
-            let first = found.map(|all| members(&all[0])[0].clone());
+            let found = renewed(&node, &json!({"disks": disks}));
+            let first = found.map(|all| json!(all.volumes[0].members[0]));
             assert_eq!(first, is_found.then(|| link(today)), "{recorded}");
         }
     }
@@ -407,7 +322,7 @@ mod tests {
             let disks = today["disks"].as_array_mut().unwrap();
             disks.push(json!({"name": "/dev/md127", "size": 199}));
             let lines = ["sda", "sdc"].map(|disk| format!(r#"KNAME="md127" PKNAME="{disk}""#));
-            lsblk::add_lsblk(&mut today, &lines.join("\n"));
+            today["lsblk"] = lines.join("\n").into();
             let made = again(&mirror("AB"), "", known, &today);
             assert_eq!(made, Some(mirror(&format!("A{third}"))), "{known} {third}");
         }
@@ -423,9 +338,9 @@ mod tests {
             let disks = today["disks"].as_array_mut().unwrap();
             disks.push(json!({"name": "/dev/md127", "size": 199}));
             let lines = ["sdb", "sdc"].map(|disk| format!(r#"KNAME="md127" PKNAME="{disk}""#));
-            lsblk::add_lsblk(&mut today, &lines.join("\n"));
-            let made = software_raid(&node, &today);
-            let made = made.map(|all| with_software_raid(&node.raid_config, &all));
+            today["lsblk"] = lines.join("\n").into();
+            let made = renewed(&node, &today);
+            let made = made.map(|all| all.replace_software_in(&node.raid_config));
             assert_eq!(made, expected.map(mirror));
         }
     }
@@ -443,10 +358,10 @@ mod tests {
         node.raid_config = config(&json!([{"wwn": "0xa1"}, {"wwn": "0xb2"}]));
         let known = counted(&node, &before);
         node.edit_disks(|disks| disks.known = known);
-        let made = software_raid(&node, &volumes(["0xc3", "0xd4", "0xb2"])).unwrap();
+        let made = renewed(&node, &volumes(["0xc3", "0xd4", "0xb2"])).unwrap();
         assert_eq!(
-            members(&made[0]),
-            [json!({"wwn": "0xd4"}), json!({"wwn": "0xb2"})]
+            json!(made.volumes[0].members),
+            json!([{"wwn": "0xd4"}, {"wwn": "0xb2"}])
         );
     }
 

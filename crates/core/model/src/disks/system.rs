@@ -1,14 +1,11 @@
 //! Finds the disk that has the system of a machine, for a rebuild, which keeps the other disks
 //! (ADR 77). The kernel's name of a disk can differ at each boot, so it identifies nothing.
 
-use super::count::{entries, is_known, own};
-use super::lsblk::members;
-use super::node::{hints, is_skipped, skip_hints};
-use super::record::{Disk, SystemDisk, wwn};
-use crate::hardware::root_device::choice::{Choice, Hints, choose, matches, names_one_disk};
-use crate::machine::DISK_BYTES_MIN;
-use crate::node::record::NodeRecord;
-use serde_json::{Value, json};
+use super::classify::{MachineDisks, is_skipped};
+use super::identity::candidates;
+use super::inventory::{Device, DiskInventory, choose};
+use super::record::{Disk, SystemDisk};
+use crate::hardware::root_device::choice::{Choice, Hints, names_one_disk};
 use std::fmt;
 
 /// The end of each message about a disk that is not certain.
@@ -40,220 +37,146 @@ impl fmt::Display for NoSystemDisk {
     }
 }
 
-fn member_identifiers(inventory: &Value, array: &Value) -> Box<[Box<str>]> {
-    let disks = members(inventory, array).unwrap_or_default().into_iter();
-    let identifier = |disk| {
-        let mut all = [wwn(disk), Disk::of(disk).serial].into_iter();
-        all.find(|one| !one.is_empty())
-    };
-    disks.filter_map(identifier).collect()
-}
-
-impl SystemDisk {
-    /// Returns the disk with this name in the agent's inventory.
-    #[must_use]
-    pub fn named(inventory: &Value, name: &str) -> Option<Self> {
-        let found = entries(inventory).find(|entry| entry["name"] == name);
-        found.map(|entry| Self {
-            members: member_identifiers(inventory, entry),
-            ..Self::of(entry)
-        })
-    }
-
-    pub(super) fn of(entry: &Value) -> Self {
-        Self {
-            disk: Disk {
-                wwn: Box::default(),
-                ..Disk::of(entry)
-            },
-            wwn: wwn(entry),
-            members: Box::default(),
-        }
-    }
-
-    /// Returns the entries of an inventory that can be this disk. Among arrays of one size, those
-    /// with a recorded member come first.
-    fn find<'a>(&self, inventory: &'a Value) -> Vec<&'a Value> {
-        let same = self.candidates(&Vec::from_iter(entries(inventory)));
-        let has_member = |entry: &&Value| {
-            let today = member_identifiers(inventory, entry);
-            today.iter().any(|member| self.members.contains(member))
-        };
-        match same.iter().any(has_member) {
-            true => same.into_iter().filter(has_member).collect(),
-            false => same,
-        }
-    }
-
-    /// Volumes of one controller can share a serial number, and another ramdisk can report one of
-    /// the two identifiers in another form. A software RAID has neither.
-    fn candidates<'a>(&self, disks: &[&'a Value]) -> Vec<&'a Value> {
-        let is_array = |one: &Self| super::record::is_array(&one.disk.name);
-        let with = |is_same: &dyn Fn(&Self) -> bool| {
-            let all = disks.iter().copied();
-            Vec::from_iter(all.filter(|entry| is_same(&Self::of(entry))))
-        };
-        let (serial, size, wwn) = (&self.disk.serial, self.disk.size, &self.wwn);
-        let exact = with(&|other| {
-            (&other.disk.serial, &other.wwn) == (serial, wwn)
-                && is_array(other) == is_array(self)
-                && (other.disk.size == size || !wwn.is_empty())
-        });
-        if !exact.is_empty() {
-            return exact;
-        }
-        let agrees = |own: &str, other: &str| !own.is_empty() && own == other;
-        with(&|other| {
-            let lacks_wwn = wwn.is_empty() || other.wwn.is_empty();
-            other.disk.size == size
-                && (agrees(wwn, &other.wwn) || lacks_wwn && agrees(serial, &other.disk.serial))
-        })
-    }
-}
-
 /// Returns the part of a name that a disk keeps when the order of the disks changes.
-fn family(entry: &Value) -> String {
-    let name = entry["name"].as_str().unwrap_or_default();
-    name.chars().take("/dev/sd".len()).collect()
+fn family(device: &Device) -> &str {
+    device.path().get(.."/dev/sd".len()).unwrap_or_default()
 }
 
-/// Returns the disks that the hints fit at some boot. A disk that only may fit can have data.
-fn hinted<'a>(disks: &[&'a Value], hints: &Hints) -> Vec<&'a Value> {
-    let fitting = |hints: &Hints| {
-        let all = disks.iter().copied();
-        Vec::from_iter(all.filter(|entry| matches(entry, hints) == Some(true)))
-    };
-    let (today, mut lasting) = (fitting(hints), hints.clone());
-    lasting.retain(|key, _| !["name", "hctl"].contains(&key.as_str()));
-    let mut all = fitting(&lasting);
-    all.retain(|entry| today.iter().any(|one| family(one) == family(entry)));
-    all
-}
-
-/// Returns the only one of `disks` that the agent could have chosen at some boot.
-fn only_fit<'a>(node: &NodeRecord, mut disks: Vec<&'a Value>) -> Result<&'a Value, NoSystemDisk> {
-    let mut skipped = skip_hints(node);
-    skipped.retain(|hints| !hints.contains_key("name"));
-    disks.retain(|entry| is_skipped(&skipped, entry) != Some(true));
-    match hints(node) {
-        Some(hints) => disks = hinted(&disks, &hints),
-        None => disks.retain(|entry| entry["size"].as_u64() >= Some(DISK_BYTES_MIN)),
-    }
-    match disks[..] {
-        [only] => Ok(only),
-        [] => Err(NoSystemDisk::NoMatch),
-        _ => Err(NoSystemDisk::Several),
-    }
-}
-
-/// Returns the entry of an agent's inventory that has the system for certain: the recorded disk, or
-/// the one that a hint identifies, or the one that was the only fit in the inventory `inspected`.
-/// The only disk of today can be a data disk that has outlived the system's.
-///
-/// # Errors
-/// Any choice could overwrite data.
-pub(super) fn find_system_disk<'a>(
-    node: &NodeRecord,
-    inventory: &'a Value,
-    inspected: &Value,
-) -> Result<&'a Value, NoSystemDisk> {
-    let (disks, hints) = (Vec::from_iter(entries(inventory)), hints(node));
-    let is_identified = hints.as_ref().is_some_and(names_one_disk);
-    if let Some(recorded) = node.system_disk() {
-        return match recorded.find(inventory) {
-            same if same.len() == 1 => Ok(same[0]),
-            same if !same.is_empty() => only_fit(node, same),
-            _ if is_identified => only_fit(node, disks),
-            _ => Err(NoSystemDisk::Gone(recorded.disk.clone())),
+impl MachineDisks<'_> {
+    /// Returns the devices that can be the `recorded` disk. Among arrays of one size, those with a
+    /// recorded member come first.
+    fn find(&self, recorded: &SystemDisk) -> Vec<&Device> {
+        let mut same = candidates(&recorded.with_wwn(), &self.inventory.devices);
+        let has_member = |array: &&Device| {
+            let members = self.inventory.member_identifiers(array);
+            members.iter().any(|it| recorded.members.contains(it))
         };
+        if same.iter().any(has_member) {
+            same.retain(has_member);
+        }
+        same
     }
-    // An array has no identifier but its name.
-    let name = hints.as_ref().and_then(|hints| hints.get("name")?.as_str());
-    if is_identified || name.is_some_and(|name| name.contains("/dev/md")) {
-        return only_fit(node, disks);
-    }
-    let former = only_fit(node, entries(inspected).collect());
-    let former = SystemDisk::of(former.map_err(|_| NoSystemDisk::Unrecorded)?);
-    let mut same = former.candidates(&disks);
-    // A BMC can list a disk without its serial number.
-    if former.disk.serial.is_empty() && !former.disk.name.starts_with("/dev/") {
-        same = disks;
-        same.retain(|one| one["size"] == former.disk.size);
-    }
-    match same.is_empty() {
-        true => Err(NoSystemDisk::Gone(former.disk)),
-        false => only_fit(node, same),
-    }
-}
 
-/// Returns the recorded disk of the system, unless it is gone, or the operator has chosen another
-/// one since its deployment.
-pub(super) fn rebuild_disk<'a>(node: &NodeRecord, inventory: &'a Value) -> Option<&'a Value> {
-    let (recorded, hints, skipped) = (node.system_disk()?, hints(node), skip_hints(node));
-    let mut same = recorded.find(inventory);
-    same.retain(|entry| is_skipped(&skipped, entry) != Some(true));
-    let disk = match same[..] {
-        [only] => only,
-        _ => {
-            let alike = Vec::from_iter(same.iter().copied().cloned());
-            let Choice::Disk(chosen) = choose(&alike, hints.as_ref(), &Value::Null) else {
-                return None;
+    /// Returns the only one of `devices` that the agent could have chosen at some boot. A device
+    /// that only may fit the hints can have data.
+    fn only_fit<'a>(
+        &self,
+        devices: impl IntoIterator<Item = &'a Device>,
+    ) -> Result<&'a Device, NoSystemDisk> {
+        let mut skip_hints = self.skip_hints.clone();
+        skip_hints.retain(|hints| !hints.contains_key("name"));
+        let mut devices = Vec::from_iter(devices);
+        devices.retain(|device| is_skipped(&skip_hints, device) != Some(true));
+        if let Some(hints) = &self.hints {
+            let today = devices.iter().filter(|device| device.fits(hints));
+            let families = Vec::from_iter(today.map(|device| family(device)));
+            let mut lasting = hints.clone();
+            lasting.retain(|key, _| !["name", "hctl"].contains(&key.as_str()));
+            devices.retain(|device| device.fits(&lasting) && families.contains(&family(device)));
+        } else {
+            devices.retain(|device| device.is_large());
+        }
+        match devices[..] {
+            [only] => Ok(only),
+            [] => Err(NoSystemDisk::NoMatch),
+            _ => Err(NoSystemDisk::Several),
+        }
+    }
+
+    /// Returns the device that has the system for certain: the recorded disk, or the one that a
+    /// hint identifies, or the one that was the only fit in the inventory `inspected`. The only
+    /// disk of today can be a data disk that has outlived the system's.
+    ///
+    /// # Errors
+    /// Any choice could overwrite data.
+    pub(super) fn find_system_disk(
+        &self,
+        inspected: &DiskInventory,
+    ) -> Result<&Device, NoSystemDisk> {
+        let is_identified = self.hints.as_ref().is_some_and(names_one_disk);
+        if let Some(recorded) = self.node.system_disk() {
+            let same = self.find(recorded);
+            return match same[..] {
+                [only] => Ok(only),
+                [] if is_identified => self.only_fit(self.inventory.devices()),
+                [] => Err(NoSystemDisk::Gone(recorded.disk.clone())),
+                _ => self.only_fit(same),
             };
-            same.into_iter().find(|entry| *entry == chosen)?
         }
-    };
-    let Some(hints) = hints else {
-        return Some(disk);
-    };
-    let is_overruled = match &node.disks.as_ref()?.system_hints {
-        Some(former) => former.to_map() != hints && matches(disk, &hints) != Some(true),
+        // An array has no identifier but its name.
+        if is_identified || self.node.hints_name("/dev/md") {
+            return self.only_fit(self.inventory.devices());
+        }
+        let former = self.only_fit(inspected.devices());
+        let former = &former.map_err(|_| NoSystemDisk::Unrecorded)?.disk;
+        let mut same = candidates(former, &self.inventory.devices);
+        // A BMC can list a disk without its serial number.
+        if former.serial.is_empty() && !former.name.starts_with("/dev/") {
+            same = Vec::from_iter(self.inventory.devices());
+            same.retain(|device| device.disk.size == former.size);
+        }
+        if same.is_empty() {
+            return Err(NoSystemDisk::Gone(former.clone()));
+        }
+        self.only_fit(same)
+    }
+
+    /// Returns the root device hints if the operator has changed them since the last deployment.
+    /// For a record without its hints, `are_new` decides.
+    fn changed_hints(&self, are_new: impl Fn(&Hints) -> bool) -> Option<&Hints> {
+        let former = self.node.disks.as_ref()?.system_hints.as_ref();
+        (self.hints.as_ref())
+            .filter(|hints| former.map_or_else(|| are_new(hints), |it| it.to_map() != **hints))
+    }
+
+    /// Returns the recorded disk of the system, unless it is gone, or the operator has chosen
+    /// another one since its deployment.
+    pub(super) fn rebuild_disk(&self) -> Option<&Device> {
+        let recorded = self.node.system_disk()?;
+        let mut same = self.find(recorded);
+        same.retain(|device| !self.skips(device));
+        let device = match (&same[..], choose(&same, self.hints.as_ref(), &[])) {
+            (&[device], _) | (_, Choice::Disk(device)) => device,
+            _ => return None,
+        };
         // Hints that would not have chosen the disk under its former name have changed.
-        None => {
-            let mut former = disk.clone();
-            former["name"] = json!(recorded.disk.name);
-            matches(&former, &hints) == Some(false)
+        let former = device.renamed(&recorded.disk.name);
+        let changed = self.changed_hints(|hints| !former.may_fit(hints));
+        changed
+            .is_none_or(|hints| device.fits(hints))
+            .then_some(device)
+    }
+
+    /// Returns the recorded disk of the system if the machine lacks it, and the operator has not
+    /// changed the hints since its deployment.
+    pub(super) fn lost_disk(&self) -> Option<&SystemDisk> {
+        let recorded = self.node.system_disk()?;
+        let is_gone = self.inventory.is_listed() && self.find(recorded).is_empty();
+        (is_gone && self.changed_hints(names_one_disk).is_none()).then_some(recorded)
+    }
+
+    /// Returns the disk that replaces a lost disk of the system: the only local one that is new
+    /// since the last deployment, and that the agent could choose.
+    #[must_use]
+    pub fn replacement_disk(&self) -> Option<SystemDisk> {
+        self.lost_disk()?;
+        let is_candidate = |device: &&Device| {
+            let fits = (self.hints.as_ref()).map_or(device.is_large(), |hints| device.fits(hints));
+            fits && device.is_writable() && !self.is_known(device)
+        };
+        match Vec::from_iter(self.inventory.local().filter(is_candidate))[..] {
+            [only] if !self.node.known_disks().is_empty() => Some(SystemDisk::of(&only.disk)),
+            _ => None,
         }
-    };
-    (!is_overruled).then_some(disk)
-}
-
-/// Returns the recorded disk of the system if the machine lacks it, and the operator has not
-/// changed the hints since its deployment.
-pub(super) fn lost_disk<'a>(node: &'a NodeRecord, inventory: &Value) -> Option<&'a SystemDisk> {
-    let recorded = node.system_disk()?;
-    let former_hints = node.disks.as_ref()?.system_hints.as_ref();
-    let has_new_hints = hints(node).is_some_and(|hints| match former_hints {
-        Some(former) => former.to_map() != hints,
-        None => names_one_disk(&hints),
-    });
-    let is_gone = inventory["disks"].is_array() && recorded.find(inventory).is_empty();
-    (is_gone && !has_new_hints).then_some(recorded)
-}
-
-/// Returns the disk that replaces a lost disk of the system: the only local one that is new since
-/// the last deployment, and that the agent could choose.
-#[must_use]
-pub fn replacement_disk(node: &NodeRecord, inventory: &Value) -> Option<SystemDisk> {
-    lost_disk(node, inventory).filter(|_| !node.known_disks().is_empty())?;
-    let (hints, skipped) = (hints(node), skip_hints(node));
-    let fits = |entry: &Value| match &hints {
-        Some(hints) => matches(entry, hints) == Some(true),
-        None => entry["size"].as_u64() >= Some(DISK_BYTES_MIN),
-    };
-    let is_candidate = |entry: &&Value| {
-        !is_known(node, entry) && fits(entry) && is_skipped(&skipped, entry) == Some(false)
-    };
-    match Vec::from_iter(own(inventory).filter(is_candidate))[..] {
-        [only] => Some(SystemDisk::of(only)),
-        _ => None,
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disks::record::text;
     use crate::json::Json;
+    use crate::node::record::NodeRecord;
+    use serde_json::{Value, json};
 
     /// Each disk is `name:serial:wwn:GiB`. Returns the chosen name, or the kind of the error.
     fn found(recorded: &str, hints: &Value, today: &str) -> String {
@@ -267,11 +190,12 @@ mod tests {
             properties,
             ..NodeRecord::default()
         };
-        let system = (!recorded.is_empty()).then(|| SystemDisk::of(&entry(recorded)));
+        let system =
+            (!recorded.is_empty()).then(|| SystemDisk::of(&Device::of(entry(recorded)).disk));
         node.edit_disks(|disks| disks.system = system);
-        let inventory = json!({"disks": Vec::from_iter(today.split(' ').map(entry))});
-        match find_system_disk(&node, &inventory, &inventory) {
-            Ok(entry) => text(&entry["name"]).replace("/dev/", ""),
+        let inventory = DiskInventory::of_list(&today.split(' ').map(entry).collect());
+        match MachineDisks::of(&node, &inventory).find_system_disk(&inventory) {
+            Ok(device) => device.path().replace("/dev/", ""),
             Err(NoSystemDisk::Gone(_)) => "gone".to_owned(),
             Err(NoSystemDisk::Several) => "several".to_owned(),
             Err(NoSystemDisk::Unrecorded) => "unrecorded".to_owned(),
@@ -319,16 +243,18 @@ mod tests {
             let disks =
                 ["A", "B", "C"].map(|one| json!({"name": format!("/dev/{one}"), "serial": one}));
             let arrays = ["/dev/md0", "/dev/md1"].map(|name| json!({"name": name, "size": 9}));
-            let mut inventory = json!({"disks": ([&disks[..], &arrays].concat())});
+            let mut inventory = DiskInventory::of_list(&json!(([&disks[..], &arrays].concat())));
             let lsblk =
                 format!("KNAME=\"md0\" PKNAME=\"{first}\"\nKNAME=\"md1\" PKNAME=\"{second}\"");
-            crate::disks::add_lsblk(&mut inventory, &lsblk);
+            inventory.add_lsblk(&lsblk);
             inventory
         };
-        let recorded = SystemDisk::named(&inventory("A", "B"), "/dev/md0").unwrap();
-        let (renamed, replaced) = (inventory("B", "A"), inventory("B", "C"));
-        assert_eq!(recorded.find(&renamed), [&renamed["disks"][4]]);
-        assert_eq!(recorded.find(&replaced).len(), 2);
+        let recorded = inventory("A", "B").as_system_disk("/dev/md0").unwrap();
+        let node = NodeRecord::default();
+        let renamed = MachineDisks::of(&node, &inventory("B", "A"));
+        assert_eq!(renamed.find(&recorded), [&renamed.inventory.devices[4]]);
+        let replaced = MachineDisks::of(&node, &inventory("B", "C"));
+        assert_eq!(replaced.find(&recorded).len(), 2);
     }
 
     #[test]

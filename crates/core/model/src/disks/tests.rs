@@ -7,6 +7,11 @@ use crate::node::record::NodeRecord;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
+/// Returns the disks of an inventory that an erasure has to find.
+pub(super) fn counted(node: &NodeRecord, inventory: &DiskInventory) -> Box<[Disk]> {
+    MachineDisks::of(node, inventory).counted_disks()
+}
+
 fn disk(letter: char, serial: &str) -> Value {
     json!({"name": format!("/dev/sd{letter}"), "serial": serial, "model": "M", "size": 480_000_000_000_u64})
 }
@@ -22,7 +27,7 @@ fn object(value: &Value) -> Json {
 
 fn node_with(disks: &[Value]) -> NodeRecord {
     let mut node = NodeRecord::default();
-    let known = counted(&node, &json!({"disks": disks}));
+    let known = counted(&node, &DiskInventory::of_list(&json!(disks)));
     node.edit_disks(|disks| disks.known = known);
     node
 }
@@ -32,7 +37,9 @@ fn report(disks: &[Value], left: &str) -> AgentErasure {
     let names = disks.iter().map(|disk| disk["name"].as_str().unwrap());
     AgentErasure {
         handled: Some(names.filter(|name| *name != left).map(Into::into).collect()),
-        inventory: object(&json!({"disks": disks, "system_vendor": {"serial_number": "X1"}})),
+        inventory: DiskInventory::of(
+            &json!({"disks": disks, "system_vendor": {"serial_number": "X1"}}),
+        ),
         ..AgentErasure::default()
     }
 }
@@ -192,7 +199,7 @@ fn only_a_result_with_devices_shows_which_disks_were_left_out() {
 
 #[test]
 fn the_path_shows_the_attachment_if_the_agent_reports_no_transport() {
-    use Attachment::{Array, Local, Remote, Removable};
+    use inventory::Attachment::{Array, Local, Remote, Removable};
     for (name, transport, link, expected) in [
         ("sda", "", "pci-0000:00:17.0-ata-1", Local),
         ("sda", "", "pci-0000:3b:00.0-sas-phy0-lun-0", Local),
@@ -207,7 +214,7 @@ fn the_path_shows_the_attachment_if_the_agent_reports_no_transport() {
         ("md127", "", "", Array),
     ] {
         let entry = json!({"name": format!("/dev/{name}"), "tran": transport, "by_path": format!("/dev/disk/by-path/{link}")});
-        assert_eq!(Attachment::of(&entry), expected, "{entry}");
+        assert_eq!(Device::of(entry.clone()).attachment, expected, "{entry}");
     }
 }
 
@@ -228,7 +235,7 @@ fn an_inventory_of_a_former_version_only_warns() {
     let both = [disk('a', "A"), disk('b', "B")];
     let node = NodeRecord::default();
     let found = AgentErasure {
-        inspected: counted(&node, &json!({"disks": both})),
+        inspected: counted(&node, &DiskInventory::of_list(&json!(both))),
         ..report(&both[..1], "")
     };
     let (record, missed) = ErasureRecord::of(&node, &found, true);
@@ -266,7 +273,7 @@ fn a_record_claims_only_what_the_agent_has_shown() {
     };
     assert_eq!(fates(&node, &unlisted), (vec![Fate::Unknown; 2], false));
     let no_inventory = AgentErasure {
-        inventory: Json::EMPTY,
+        inventory: DiskInventory::default(),
         ..report(&both, "")
     };
     assert_eq!(fates(&node, &no_inventory), (vec![Fate::Erased; 2], false));
@@ -357,9 +364,10 @@ fn only_a_deployment_that_succeeds_forgets_a_disk() {
 #[test]
 fn an_array_leaves_data_only_if_the_agent_may_have_skipped_a_member() {
     for (kind, leaves_data) in [("linux_raid_member", true), ("isw_raid_member", false)] {
-        let mut inventory = json!({"disks": [disk('a', "A"), {"name": "/dev/md126"}]});
-        add_lsblk(&mut inventory, &format!(r#"KNAME="sda" FSTYPE="{kind}""#));
-        let found = report(inventory["disks"].as_array().unwrap(), "");
+        let mut found = report(&[disk('a', "A"), json!({"name": "/dev/md126"})], "");
+        found
+            .inventory
+            .add_lsblk(&format!(r#"KNAME="sda" FSTYPE="{kind}""#));
         let (record, _) = ErasureRecord::of(&NodeRecord::default(), &found, false);
         assert_eq!(record.array().is_some(), leaves_data, "{kind}");
     }
@@ -399,4 +407,31 @@ fn a_skipped_volume_can_have_replaced_all_volumes_of_its_controller() {
     node.properties = object(&json!({"skip_block_devices": [{"wwn": "0x3"}]}));
     assert_eq!(verdict(&node, &[first, skipped.clone()]), Some(true));
     assert_eq!(verdict(&node, &[skipped]), Some(false));
+}
+
+#[test]
+fn each_comparison_of_disks_has_its_own_evidence() {
+    let disk = |text: &str| {
+        let parts = Vec::from_iter(text.split(':'));
+        let size = parts[1].parse::<u64>().unwrap();
+        Device::of(json!({"name": "/dev/sda", "serial": parts[0], "size": size, "wwn": parts[2]}))
+            .disk
+    };
+    // At another boot, for another machine, and in one boot.
+    for (first, second, expected) in [
+        ("A:1:0xab", "A:1:0xAB", [true, true, true]),
+        ("A:1:0xab", "A:1:0xac", [false, false, false]),
+        ("A:1:0xab", "A:1:0xab00", [true, true, true]),
+        ("A:1:0xab", "X_A:2:0xab", [false, true, true]),
+        ("A:1:", "A:2:", [false, false, false]),
+        (":1:", ":1:", [true, false, true]),
+    ] {
+        let (one, other) = (disk(first), disk(second));
+        let found = [Disk::is_same, Disk::is_same_device, Disk::is_path_of];
+        assert_eq!(
+            found.map(|is| is(&one, &other)),
+            expected,
+            "{first} {second}"
+        );
+    }
 }

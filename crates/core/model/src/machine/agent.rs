@@ -83,10 +83,9 @@ pub struct AgentSteps {
     /// The network port for a system that `baton deploy` installs. It stays on this conductor.
     #[serde(skip)]
     pub port: Option<Box<SystemPort>>,
-    /// The key `disks` of the agent's inventory; empty if it was not read. It stays on this
-    /// conductor.
+    /// The disks that the agent has listed. It stays on this conductor.
     #[serde(skip)]
-    pub inventory: Json,
+    pub inventory: crate::disks::DiskInventory,
     /// Whether a site's own hardware manager has the RAID steps, which can then be for a
     /// controller. It stays on this conductor.
     #[serde(skip)]
@@ -95,9 +94,9 @@ pub struct AgentSteps {
     /// on this conductor.
     #[serde(skip)]
     pub of_cleaning: Option<Box<Self>>,
-    /// The machine's remote disks; `None` if they were not read. It stays on this conductor.
+    /// The machine's remote disks; `None` if the stored ones count. It stays on this conductor.
     #[serde(skip)]
-    pub remote_disks: Option<Box<[crate::disks::RemoteDisk]>>,
+    pub remote_disks: Option<Box<crate::disks::RemoteDisks>>,
 }
 
 /// The network port that an installed system configures.

@@ -1,12 +1,10 @@
 //! Parses the agent's hardware inventory (`hardware.list_hardware_info` of ironic-python-agent).
 
 use super::{BootMode, FoundPort, Inventory};
+use crate::hardware::root_device::choice::DISK_BYTES_MIN;
 use crate::json::Json;
 use data_encoding::HEXLOWER_PERMISSIVE;
 use serde_json::{Map, Value};
-
-/// The smallest disk that Ironic writes an image to.
-pub const DISK_BYTES_MIN: u64 = 4 << 30;
 
 impl Inventory {
     /// Parses an agent's inventory; `None` if the value is not an inventory.

@@ -1,7 +1,7 @@
 //! The index that finds the nodes which have shown a disk: as a remote disk, or as their system's.
 
 use super::ClusterState;
-use crate::disks::SystemDisk;
+use crate::disks::Disk;
 use crate::ids::NodeId;
 use crate::node::record::NodeRecord;
 use crate::shared_map::SharedSet;
@@ -14,17 +14,20 @@ use uuid::Uuid;
 #[derive(Clone, Default, Debug, PartialEq, Eq)]
 pub(super) struct DiskIndex(SharedSet<(u64, NodeId)>);
 
-fn keys(disk: &SystemDisk) -> impl Iterator<Item = u64> {
-    let identifiers = [&disk.wwn, &disk.disk.serial].into_iter();
-    identifiers.filter(|one| !one.is_empty()).map(|one| {
-        let mut hasher = DefaultHasher::new();
-        one.hash(&mut hasher);
-        hasher.finish()
-    })
+fn keys(identifiers: [&str; 2]) -> impl Iterator<Item = u64> {
+    identifiers
+        .into_iter()
+        .filter(|one| !one.is_empty())
+        .map(|one| {
+            let mut hasher = DefaultHasher::new();
+            one.hash(&mut hasher);
+            hasher.finish()
+        })
 }
 
 fn entries(node: &NodeRecord) -> impl Iterator<Item = (u64, NodeId)> {
-    node.shown_disks().flat_map(keys).map(|key| (key, node.id))
+    let shown = node.shown_disks();
+    (shown.flat_map(|shown| keys([&shown.wwn, &shown.disk.serial]))).map(|key| (key, node.id))
 }
 
 impl DiskIndex {
@@ -47,10 +50,10 @@ impl ClusterState {
     /// of `disks`, in the order of their ids.
     pub(crate) fn with_shown_disk<'a>(
         &self,
-        disks: impl Iterator<Item = &'a SystemDisk>,
+        disks: impl Iterator<Item = &'a Disk>,
     ) -> Vec<&Arc<NodeRecord>> {
         let of_key = |key| (key, NodeId(Uuid::nil()))..=(key, NodeId(Uuid::max()));
-        let found = disks.flat_map(keys);
+        let found = disks.flat_map(|disk| keys([&disk.wwn, &disk.serial]));
         let found = found.flat_map(|key| self.disks.0.range(of_key(key)));
         let ids = BTreeSet::from_iter(found.map(|((_, id), ())| *id));
         ids.into_iter().filter_map(|id| self.node(id)).collect()

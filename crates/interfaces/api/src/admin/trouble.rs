@@ -150,7 +150,7 @@ pub(super) fn findings<'a>(
         };
         add(kind, since, node.error_cause());
     }
-    if node.holders().has_passed_disk() {
+    if node.has_passed_disk() {
         add(NodeProblem::UnerasedDisk, None, None);
     }
     if let Some(health) = bad_health(node) {

@@ -5,7 +5,6 @@ use crate::bulk::baton;
 use crate::deploy::{deploy, fail, verbs};
 use crate::world::World;
 use baton_model::command::NodeChange;
-use baton_model::disks::NEXT_IMAGE;
 use baton_model::ids::NodeId;
 use baton_model::json::Json;
 use baton_model::node::power::PowerState;
@@ -48,7 +47,10 @@ async fn only_its_exact_name_deploys_an_allocated_machine_also_after_a_failure()
 
 #[tokio::test]
 async fn a_pattern_continues_only_the_interrupted_reinstallation_of_an_allocated_machine() {
-    for (info, result) in [(json!({NEXT_IMAGE: false}), "done"), (json!({}), "failed")] {
+    for (info, result) in [
+        (json!({"baton_next_image": false}), "done"),
+        (json!({}), "failed"),
+    ] {
         let (world, node) = allocated().await;
         let info = info.as_object().map(Json::from_map).expect("an object");
         let cleaning = [Verb::Manage, Verb::Provide, Verb::Done];
@@ -79,7 +81,7 @@ async fn a_machine_that_nova_has_claimed_is_refused_also_by_its_name() {
 
 #[tokio::test]
 async fn an_allocation_outlasts_only_the_undeployment_of_a_reinstallation() {
-    for (info, status) in [(json!({NEXT_IMAGE: false}), 200), (json!({}), 404)] {
+    for (info, status) in [(json!({"baton_next_image": false}), 200), (json!({}), 404)] {
         let (world, node) = allocated().await;
         let info = info.as_object().map(Json::from_map).expect("an object");
         let changes = vec![NodeChange::InternalInfo(info), NodeChange::ForgetInstance];

@@ -2,7 +2,7 @@
 //! ramdisk to its shutdown.
 
 use super::*;
-use baton_model::disks::AgentErasure;
+use baton_model::disks::{AgentErasure, Device, DiskInventory, RemoteDisks};
 use baton_model::machine::{
     AgentCall, AgentSteps, BootDevice, Flow, Inventory, Network, ProvisionCall, ProvisionError,
 };
@@ -25,6 +25,8 @@ pub(super) struct Agent {
     pub(super) offers: Vec<serde_json::Value>,
     /// The entries of its inventory. Without any, it reports nothing about disks.
     pub(super) disks: Vec<serde_json::Value>,
+    /// Whether it reports an empty list instead.
+    pub(super) is_diskless: bool,
     /// Whether a site's own hardware manager has the RAID steps of a cleaning.
     pub(super) has_own_raid_steps: bool,
     /// The name of a disk that a site's own erasure leaves out.
@@ -37,8 +39,10 @@ pub(super) struct Agent {
     pub(super) version: u32,
     /// When the most recently started step ends.
     ends: Mono,
-    /// What the conductor has decided about the remote ones of `disks`.
-    pub(super) remote_disks: Option<Box<[baton_model::disks::RemoteDisk]>>,
+    /// The one of `disks` that another node has shown too.
+    pub(super) shared: Option<serde_json::Value>,
+    /// The output of `lsblk`.
+    pub(super) lsblk: &'static str,
     prepared: u32,
     finished: u32,
     pub(super) rescued: u32,
@@ -55,11 +59,23 @@ pub(super) struct Agent {
 }
 
 impl Agent {
-    fn inventory(&self) -> Json {
-        match self.disks.is_empty() {
-            true => Json::EMPTY,
-            false => object(json!({"disks": self.disks})),
+    fn inventory(&self) -> DiskInventory {
+        let disks = (!self.disks.is_empty() || self.is_diskless).then_some(&self.disks);
+        let mut inventory = DiskInventory::of_list(&json!(disks));
+        inventory.add_lsblk(self.lsblk);
+        inventory
+    }
+
+    fn remote_disks(&self) -> RemoteDisks {
+        let mut remote = RemoteDisks::of(&self.inventory());
+        let other = NodeRecord {
+            name: Some("other".into()),
+            ..NodeRecord::default()
+        };
+        if let Some(shared) = self.shared.clone() {
+            remote.mark_shared(&other, &Device::of(shared).disk);
         }
+        remote
     }
 
     fn list(&self, flow: Flow) -> AgentSteps {
@@ -84,7 +100,7 @@ impl Agent {
         AgentSteps {
             port: None,
             of_cleaning: (flow == Flow::Deploy).then(|| Box::new(self.list(Flow::Clean))),
-            remote_disks: self.remote_disks.clone(),
+            remote_disks: Some(Box::new(self.remote_disks())),
             inventory: self.inventory(),
             has_own_raid_steps: self.has_own_raid_steps && flow == Flow::Clean,
             steps: usual

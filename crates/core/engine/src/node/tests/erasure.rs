@@ -407,7 +407,7 @@ fn an_erasure_stays_owed_if_a_software_raid_is_left() {
 
 #[test]
 fn a_cleaning_erases_no_system_for_an_image_that_cannot_be_written() {
-    use baton_model::disks::NEXT_IMAGE;
+    const NEXT_IMAGE: &str = "baton_next_image";
     for (serial, stops) in [("TYPO", true), ("A", false)] {
         let mut world = World::with_disks(|_| {});
         let properties = object(json!({"root_device": {"serial": serial}}));
@@ -435,14 +435,10 @@ fn a_cleaning_erases_no_system_for_an_image_that_cannot_be_written() {
 
 #[test]
 fn an_erasure_beside_a_kept_remote_disk_deletes_no_raid_and_fails_if_an_array_stays() {
-    use baton_model::disks::{KeepReason, RemoteDisk, SystemDisk};
     for has_array in [false, true] {
         let mut world = World::with_disks(|_| {});
         let lun = json!({"name": "/dev/sdc", "serial": "LUN", "tran": "fc"});
-        world.agent.remote_disks = Some(Box::new([RemoteDisk {
-            disk: SystemDisk::named(&json!({"disks": [lun]}), "/dev/sdc").unwrap(),
-            kept: Some(KeepReason::Shared("other".into())),
-        }]));
+        world.agent.shared = Some(lun.clone());
         world.agent.disks.push(lun);
         (world.agent.disks).extend(has_array.then(|| json!({"name": "/dev/md0"})));
         world.owe_erasure();
@@ -457,11 +453,8 @@ fn an_erasure_beside_a_kept_remote_disk_deletes_no_raid_and_fails_if_an_array_st
 fn an_erasure_runs_although_a_recorded_member_of_the_mirror_is_skipped() {
     let mut world = World::with_disks(software_raid);
     world.agent.disks.push(json!({"name": "/dev/md127"}));
-    let lsblk = r#"KNAME="sda" FSTYPE="linux_raid_member"
+    world.agent.lsblk = r#"KNAME="sda" FSTYPE="linux_raid_member"
 KNAME="sdb""#;
-    let mut inventory = json!({"disks": world.agent.disks});
-    baton_model::disks::add_lsblk(&mut inventory, lsblk);
-    world.agent.disks = inventory["disks"].as_array().cloned().unwrap_or_default();
     let skipped = json!({"skip_block_devices": [{"serial": "B"}]});
     world.edit(NodeEdit::Properties(object(skipped)));
     world.owe_erasure();

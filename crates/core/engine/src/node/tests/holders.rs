@@ -122,10 +122,10 @@ fn a_handover_passes_a_missing_disk_and_erases_it_when_it_returns() {
     let disk = world.agent.disks.pop();
     world.work(Verb::Delete, None);
     assert_eq!(world.state(), ProvisionState::Available);
-    assert!(world.record().holders().has_passed_disk());
+    assert!(world.record().has_passed_disk());
     world.agent.disks.extend(disk);
     assert_eq!(world.deploy_for_nova("blue", None), [DELETE, ERASE, WRITE]);
-    assert!(!world.record().holders().has_passed_disk());
+    assert!(!world.record().has_passed_disk());
 }
 
 #[test]

@@ -1,19 +1,17 @@
-//! Fits the steps of a flow to the disks that its agent has found (ADR 77). The conductor asks
-//! [`DiskPlan`] again before each step that it sends to the agent.
+//! Fits the steps of a flow to the disks that its agent has found (ADR 77). The conductor makes a
+//! [`baton_model::disks::DiskPlan`] before each step that it sends to the agent.
 
 use super::catalog::is_agent_defined;
+use super::{erasure, handover, with_offers};
+use crate::work::NodeView;
 use baton_model::command::NodeChange;
-use baton_model::disks::{
-    APPLY_RAID, CREATE_RAID, DELETE_RAID, DiskPlan, NEXT_IMAGE, ROOT_VOLUME, Target, Work,
-};
-use baton_model::disks::{
-    arrays, has_room_for_root_volume, has_skipped_disks, is_software_raid, replacement_disk,
-    skipped_arrays, without_kept_members,
-};
+use baton_model::disks::keys::{self, NextImage, OnlyDisk};
+use baton_model::disks::{APPLY_RAID, ArrayDeletion, CREATE_RAID, DELETE_RAID};
+use baton_model::disks::{DiskInventory, MachineDisks, RaidConfig, Target, Work};
 use baton_model::json::Json;
 use baton_model::machine::{AgentSteps, Flow};
 use baton_model::node::record::NodeRecord;
-use baton_model::node::steps::{IN_BAND, Progress, RAID_TARGET, name};
+use baton_model::node::steps::{Progress, name};
 use serde_json::Value;
 
 /// Notes in `node` whether an image follows the cleaning that a request with these `arguments`
@@ -23,96 +21,130 @@ pub(in crate::work) fn note_next_image(
     arguments: &Json,
 ) -> Option<NodeChange> {
     let mut info = node.driver_internal_info.to_map();
-    match arguments.to_map().remove(NEXT_IMAGE) {
-        Some(Value::Bool(false)) => drop(info.insert(NEXT_IMAGE.to_owned(), false.into())),
-        Some(bytes) => drop(info.insert(NEXT_IMAGE.to_owned(), bytes.as_u64().into())),
-        None => drop(info.remove(NEXT_IMAGE)?),
-    }
+    let former = NextImage::take_from(&mut info);
+    let next = NextImage::take_from(&mut arguments.to_map());
+    next.inspect(|image| image.add_to(&mut info)).or(former)?;
     node.driver_internal_info = Json::from_map(&info);
     Some(NodeChange::InternalInfo(node.driver_internal_info.clone()))
 }
 
-/// Fits the `steps` of a flow to what the agent has `found`, and returns the changes that record
-/// the kept disks, and the replacement of the system's disk.
+/// Notes in `node` what the agent has `found`: its remote disks, and whether another holder's data
+/// has to be erased. Returns the changes that store this.
 ///
 /// # Errors
 /// Why no step may run.
-pub(in crate::work) fn fit(
-    node: &NodeRecord,
+pub(in crate::work) fn note_boot(
+    view: NodeView<'_>,
+    node: &mut NodeRecord,
     flow: Flow,
-    progress: &mut Progress,
-    steps: &mut Vec<Value>,
     found: &AgentSteps,
 ) -> Result<Vec<NodeChange>, String> {
-    let (mut node, mut changes) = (node.clone(), Vec::new());
-    if let Some(remote) = &found.remote_disks
-        && **remote != *node.remote_disks()
-    {
-        node.set_remote_disks(remote.clone());
-        changes.push(NodeChange::RemoteDisks(remote.clone()));
+    let mut changes = Vec::new();
+    if let Some(remote) = found.remote_disks.clone() {
+        let gets_image = flow == Flow::Deploy || node.expects_image();
+        let remote = remote.decide_kept(node, gets_image);
+        node.set_remote_disks(remote);
     }
-    let done = progress.index().unwrap_or_default().min(steps.len());
-    let inventory = Value::Object(found.inventory.to_map());
-    *steps = sparing_arrays(&node, std::mem::take(steps), done, &inventory);
-    // Later, the known disks are those of this boot, and no disk is new any more.
-    if flow == Flow::Deploy
-        && Work::of_steps(&node, &Vec::from_iter(steps.iter()), done).target == Target::Usual
-        && let Some(disk) = replacement_disk(&node, &inventory)
+    if handover::is_first_list(node, flow)
+        && let Some(begun) = handover::due(NodeView { node, ..view }, flow, found)?
     {
-        changes.push(NodeChange::SystemDisk(Some(Box::new(disk))));
+        node.begin_handover(begun);
+        changes.push(NodeChange::Handover(begun));
+    }
+    if node.remote_disks() != view.node.remote_disks() {
+        changes.push(NodeChange::RemoteDisks(node.remote_disks().into()));
+    }
+    Ok(changes)
+}
+
+/// Returns the steps of a flow whose agent has `found` these steps and disks, and the changes of
+/// the node's record. `stored` is the node before [`note_boot`].
+///
+/// # Errors
+/// Why no step may run.
+pub(in crate::work) fn fit_steps(
+    view: NodeView<'_>,
+    stored: &NodeRecord,
+    flow: Flow,
+    progress: &mut Progress,
+    found: &AgentSteps,
+) -> Result<(Vec<Value>, Vec<NodeChange>), String> {
+    let node = view.node;
+    let disks = MachineDisks::of(node, &found.inventory);
+    let priorities = handover::priorities(view);
+    let mut steps = with_offers(node, progress, flow, &found.steps, &priorities);
+    let mut changes = Vec::new();
+    let has_handover = node.holders().handover.is_some();
+    if flow == Flow::Deploy && has_handover && stored.holders().handover.is_none() {
+        handover::add_to_deployment(&mut steps);
+    }
+    if flow == Flow::Clean || flow == Flow::Deploy && has_handover {
+        steps = erasure::with_raid_steps(view, flow, steps, found, &disks);
+    }
+    match flow {
+        Flow::Clean => changes.extend(erasure::count(node, &steps, found, &disks)),
+        Flow::Deploy => changes.extend(erasure::remember(node, &found.inventory)),
+        Flow::Service => {}
+    }
+    if handover::is_first_list(stored, flow) {
+        changes.extend(handover::data_left(view, flow, &steps));
     }
 
     // A site's own RAID steps can be for a controller, which has no remote disks.
+    let is_software = |config| RaidConfig::of(config).is_all_software();
     let has_controller = found.has_own_raid_steps
-        && !is_software_raid(&node.target_raid_config)
-        && !is_software_raid(&node.raid_config);
-    let kept = (node.describe_kept_disks()).filter(|_| node.kept_disks().next().is_some());
-    if (kept.is_some() || has_skipped_disks(&node, &inventory)) && !has_controller {
-        let is_automated = flow == Flow::Clean && !progress.is_explicit(&node);
-        let which = kept.as_deref().unwrap_or("see skip_block_devices");
-        for step in steps.split_off(done) {
-            let step = match is_agent_defined(&node, flow, &step) {
-                true => without_kept_disks(&node, step, &inventory, is_automated),
-                false => Ok(Some(step)),
-            };
-            steps.extend(step.map_err(|cause| format!("{cause}; {which}"))?);
+        && !is_software(&node.target_raid_config)
+        && !is_software(&node.raid_config);
+    let is_restricted = disks.restricts_raid_steps() && !has_controller;
+    let is_automated = flow == Flow::Clean && !progress.is_explicit(node);
+    let keeps_root = OnlyDisk::RootVolume.is_in_steps(&steps);
+    let kept = (node.describe_kept_disks()).filter(|_| node.keeps_remote_disk());
+    let done = progress.index().unwrap_or_default().min(steps.len());
+    for mut step in steps.split_off(done) {
+        let mut runs = !keeps_root || spare_arrays(&mut step, &disks);
+        if runs && is_restricted && is_agent_defined(node, flow, &step) {
+            let which = kept.as_deref().unwrap_or("see skip_block_devices");
+            runs = spare_kept_disks(node, &mut step, &disks, is_automated)
+                .map_err(|cause| format!("{cause}; {which}"))?;
         }
+        steps.extend(runs.then_some(step));
+    }
+    // Later, the known disks are those of this boot, and no disk is new any more.
+    if flow == Flow::Deploy
+        && Work::of_steps(node, &steps, done).target == Target::Usual
+        && let Some(disk) = disks.replacement_disk()
+    {
+        changes.push(NodeChange::SystemDisk(Some(Box::new(disk))));
     }
     if let Some(kept) = kept {
         let text = format!("No step writes to disks that another machine may use; {kept}.");
         changes.push(NodeChange::Warning(text.into()));
     }
-    if let Some(bytes) = progress.info().remove(NEXT_IMAGE)
+    if let Some(image) = NextImage::take_from(progress.info())
         && flow == Flow::Clean
-        && bytes != false
+        && !node.owes_strict_erasure()
     {
-        check_next_image(&node, steps, &inventory, bytes.as_u64())?;
+        check_next_image(image, &steps, &disks)?;
     }
-    Ok(changes)
-}
-
-fn may_have_arrays(inventory: &Value) -> bool {
-    !inventory["disks"].is_array() || arrays(inventory).next().is_some()
+    Ok((steps, changes))
 }
 
 /// Stops a cleaning before it erases a system for an image that cannot be written.
 fn check_next_image(
-    node: &NodeRecord,
+    image: NextImage,
     steps: &[Value],
-    inventory: &Value,
-    needed_bytes: Option<u64>,
+    disks: &MachineDisks<'_>,
 ) -> Result<(), String> {
     // The steps around an erasure bring no new volume, unless they create one that is gone.
     let changes_volumes = |step: &Value| {
-        let adds_none =
-            step[IN_BAND] == true && (name(step) == DELETE_RAID || may_have_arrays(inventory));
-        step["interface"] == "raid" && !adds_none
+        let adds_none = name(step) == DELETE_RAID || disks.disk_inventory().may_have_array();
+        step["interface"] == "raid" && !(keys::is_added(step) && adds_none)
     };
-    if steps.iter().any(changes_volumes) || node.owes_strict_erasure() {
+    if !image.checks_disk || steps.iter().any(changes_volumes) {
         return Ok(());
     }
-    let work = Work::before_image(needed_bytes);
-    let plan = DiskPlan::new(node, work, inventory, &Value::Null);
+    let work = Work::before_image(image.needed_bytes);
+    let plan = disks.disk_plan(work, &DiskInventory::default());
     plan.stop.map_or(Ok(()), |stop| {
         Err(format!(
             "nothing was erased, because {stop}. Then deploy again. Or take the former system back \
@@ -121,74 +153,47 @@ fn check_next_image(
     })
 }
 
-/// Returns why the agent must delete no software RAID, although the machine may have one. Its
-/// deletion wipes the members of every array that it can reach.
-fn why_arrays_stay(node: &NodeRecord, inventory: &Value) -> Option<String> {
-    const WRITES_ALL: &str = "the deploy agent cannot delete a software RAID without writing to \
-                              all disks, so unmap the remote ones first";
-    if node.kept_disks().next().is_some() {
-        return may_have_arrays(inventory).then(|| WRITES_ALL.to_owned());
-    }
-    let name = skipped_arrays(node, inventory).first()?["name"].as_str()?;
-    Some(format!(
-        "the deploy agent deletes all software RAID, and {name} may be on skipped disks. Name that array with `volume_name`"
-    ))
-}
-
-/// Returns a step of the agent in a form that leaves the kept and the skipped disks alone; `None`
-/// to leave it out. The agent's RAID steps ignore `skip_block_devices`.
-fn without_kept_disks(
+/// Changes a step of the agent so that it leaves the kept and the skipped disks alone, and returns
+/// whether it runs. The agent's RAID steps ignore `skip_block_devices`.
+fn spare_kept_disks(
     node: &NodeRecord,
-    mut step: Value,
-    inventory: &Value,
+    step: &mut Value,
+    disks: &MachineDisks<'_>,
     is_automated: bool,
-) -> Result<Option<Value>, String> {
-    let (name, has_remote) = (name(&step), node.kept_disks().next().is_some());
+) -> Result<bool, String> {
+    let name = name(step);
     let deletes =
         name == DELETE_RAID || name == APPLY_RAID && step["args"]["delete_existing"] != false;
-    let is_optional = is_automated || step[IN_BAND] == true;
-    match (name.as_str(), why_arrays_stay(node, inventory)) {
-        (DELETE_RAID | CREATE_RAID, Some(_)) if is_optional => return Ok(None),
-        (_, Some(cause)) if deletes => return Err(cause),
-        (DELETE_RAID, None) if has_remote => return Ok(None),
+    let is_optional = is_automated || keys::is_added(step);
+    match (name.as_str(), disks.array_deletion()) {
+        (DELETE_RAID | CREATE_RAID, ArrayDeletion::Harmful(_)) if is_optional => return Ok(false),
+        (_, ArrayDeletion::Harmful(cause)) if deletes => return Err(cause.to_string()),
+        (DELETE_RAID, ArrayDeletion::Needless) => return Ok(false),
         (CREATE_RAID, _) => {
-            let target = step.get(RAID_TARGET).cloned();
-            let target = target.unwrap_or_else(|| node.target_raid_config.to_map().into());
-            step[RAID_TARGET] = without_kept_members(node, target, inventory)?;
+            let target = keys::raid_target(step);
+            let target = target.unwrap_or_else(|| RaidConfig::of(&node.target_raid_config));
+            keys::set_raid_target(step, &disks.without_kept_members(target)?);
         }
-        (APPLY_RAID, _) if step["args"].is_object() => {
-            let config = step["args"]["raid_config"].take();
-            step["args"]["raid_config"] = without_kept_members(node, config, inventory)?;
-            if has_remote {
+        (APPLY_RAID, deletion) if step["args"].is_object() => {
+            let config = RaidConfig::of_value(&step["args"]["raid_config"]);
+            step["args"]["raid_config"] = disks.without_kept_members(config)?.to_argument();
+            if deletion == ArrayDeletion::Needless {
                 step["args"]["delete_existing"] = false.into();
             }
         }
         _ => {}
     }
-    Ok(Some(step))
+    Ok(true)
 }
 
-/// Returns the steps of a deployment, of which `done` have ended, after the agent has shown its
-/// `inventory`. The RAID step would delete every array, so a deployment to an existing root volume
-/// runs it only if that volume is gone, and then deletes no array that is left.
-fn sparing_arrays(
-    node: &NodeRecord,
-    mut steps: Vec<Value>,
-    done: usize,
-    inventory: &Value,
-) -> Vec<Value> {
-    if may_have_arrays(inventory) && steps.iter().any(|step| step["args"][ROOT_VOLUME] == true) {
-        let creates = has_room_for_root_volume(node, inventory);
-        for mut step in steps.split_off(done.min(steps.len())) {
-            match name(&step) == APPLY_RAID {
-                true if creates => step["args"]["delete_existing"] = false.into(),
-                true => continue,
-                false => {}
-            }
-            steps.push(step);
-        }
+/// Like [`spare_kept_disks`], for a deployment to an existing root volume. Its RAID step would
+/// delete every array, so it runs only if that volume is gone, and then deletes no array.
+fn spare_arrays(step: &mut Value, disks: &MachineDisks<'_>) -> bool {
+    if name(step) != APPLY_RAID || !disks.disk_inventory().may_have_array() {
+        return true;
     }
-    steps
+    step["args"]["delete_existing"] = false.into();
+    disks.has_room_for_root_volume()
 }
 
 #[cfg(test)]
@@ -203,7 +208,6 @@ mod tests {
             ..NodeRecord::default()
         };
         let config = json!({"logical_disks": [{"controller": "software"}]});
-        let step = json!({"interface": "raid", "step": "apply_configuration", "args": {"raid_config": config}});
         for (array_gib, members) in [
             (99, Some(json!([{"serial": "A"}, {"serial": "B"}]))),
             (899, None),
@@ -218,22 +222,20 @@ mod tests {
             let disks = sizes.map(|(name, gib): (_, u64)| {
                 json!({"name": format!("/dev/{name}"), "serial": name, "size": gib << 30})
             });
-            let fitted = without_kept_disks(&node, step.clone(), &json!({"disks": disks}), false);
-            let fitted = fitted.ok().flatten().unwrap_or_default();
-            let found = fitted.pointer("/args/raid_config/logical_disks/0/physical_disks");
-            assert_eq!(found, members.as_ref());
+            let disks = MachineDisks::of(&node, &DiskInventory::of_list(&json!(disks)));
+            let mut step = json!({"interface": "raid", "step": "apply_configuration", "args": {"raid_config": config}});
+            let runs = spare_kept_disks(&node, &mut step, &disks, false);
+            let found = step.pointer("/args/raid_config/logical_disks/0/physical_disks");
+            assert_eq!((runs.is_ok(), found), (members.is_some(), members.as_ref()));
         }
     }
 
     #[test]
     fn a_lost_root_volume_is_created_beside_an_array_on_other_disks() {
-        let disks =
-            ["A", "B", "C"].map(|one| json!({"name": format!("/dev/{one}"), "serial": one}));
-        let mut inventory =
-            json!({"disks": ([&disks[..], &[json!({"name": "/dev/md127"})]].concat())});
-        baton_model::disks::add_lsblk(&mut inventory, r#"KNAME="md127" PKNAME="C""#);
-        let raid = json!({"interface": "raid", "step": "apply_configuration", "args": {}});
-        let write = json!({"step": "write_image", "args": {ROOT_VOLUME: true}});
+        let disks = ["A", "B", "C", "md127"];
+        let disks = disks.map(|one| json!({"name": format!("/dev/{one}"), "serial": one}));
+        let mut inventory = DiskInventory::of_list(&json!(disks));
+        inventory.add_lsblk(r#"KNAME="md127" PKNAME="C""#);
         for (key, members, creates) in [
             ("serial", "AB", true),
             ("serial", "AC", false),
@@ -246,31 +248,24 @@ mod tests {
                 target_raid_config: Json::parse(&target.to_string()).unwrap(),
                 ..NodeRecord::default()
             };
-            let steps = sparing_arrays(&node, vec![raid.clone(), write.clone()], 0, &inventory);
-            assert_eq!(steps.len(), 1 + usize::from(creates), "{target}");
-            assert_eq!(steps[0]["args"]["delete_existing"] == false, creates);
+            let mut step = json!({"interface": "raid", "step": "apply_configuration", "args": {}});
+            let runs = spare_arrays(&mut step, &MachineDisks::of(&node, &inventory));
+            assert_eq!(runs, creates, "{target}");
+            assert_eq!(step["args"]["delete_existing"], false);
         }
     }
 
     #[test]
     fn the_raid_step_of_a_reinstallation_runs_only_without_a_root_volume() {
-        let raid = json!({"interface": "raid", "step": "apply_configuration"});
-        for (keeps_root, done, inventory, runs) in [
-            (true, 0, r#"{"disks": [{"name": "/dev/md127"}]}"#, false),
-            (true, 0, "{}", false),
-            (true, 0, r#"{"disks": [{"name": "/dev/sda"}]}"#, true),
-            (true, 1, r#"{"disks": [{"name": "/dev/md0"}]}"#, true),
-            (false, 0, r#"{"disks": [{"name": "/dev/md127"}]}"#, true),
+        for (disks, runs) in [
+            (json!([{"name": "/dev/md127"}]), false),
+            (Value::Null, false),
+            (json!([{"name": "/dev/sda"}]), true),
         ] {
-            let write = json!({"step": "write_image", "args": {ROOT_VOLUME: keeps_root}});
-            let found = serde_json::from_str(inventory).unwrap();
-            let steps = sparing_arrays(
-                &NodeRecord::default(),
-                vec![raid.clone(), write],
-                done,
-                &found,
-            );
-            assert_eq!(steps.contains(&raid), runs, "{inventory}");
+            let mut step = json!({"interface": "raid", "step": "apply_configuration"});
+            let node = NodeRecord::default();
+            let machine = MachineDisks::of(&node, &DiskInventory::of_list(&disks));
+            assert_eq!(spare_arrays(&mut step, &machine), runs, "{disks}");
         }
     }
 }

@@ -3,7 +3,7 @@
 use crate::work::NodeView;
 use baton_model::command::NodeChange;
 use baton_model::disks::{CleaningSteps, ERASE_PRIORITY, ERASE_STEP, Handover};
-use baton_model::disks::{Occasion, Target, Work};
+use baton_model::disks::{MachineDisks, Occasion, Target, Work, keys::OnlyDisk};
 use baton_model::hardware::Provided;
 use baton_model::machine::{AgentSteps, Flow};
 use baton_model::node::protection::ProtectionKind;
@@ -87,20 +87,14 @@ pub(in crate::work) fn due(
         return Ok(None);
     }
     let may_erase = match flow {
-        Flow::Deploy => Work::of(node, flow).target != Target::SystemDisk,
+        Flow::Deploy => Work::of(node, flow).target != Target::Only(OnlyDisk::System),
         _ => found.steps.iter().any(|offer| name_of(offer) == ERASE_STEP),
     };
     if flow == Flow::Deploy {
         provided.check_holder(node, may_erase)?;
     }
     let (occasion, separation) = (occasion(node, flow), provided.separation);
-    let returned = || {
-        let mut node = node.clone();
-        if let Some(remote) = &found.remote_disks {
-            node.set_remote_disks(remote.clone());
-        }
-        occasion.returned_data(&node, separation, &found.inventory.to_map().into())
-    };
+    let returned = || occasion.returned_data(&MachineDisks::of(node, &found.inventory), separation);
     let holder = occasion.foreign_data(node, separation).or_else(returned);
     let is_added = !provided.cleaning.overwrites();
     Ok(holder.filter(|_| may_erase).map(|_| Handover { is_added }))

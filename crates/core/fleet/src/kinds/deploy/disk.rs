@@ -1,197 +1,144 @@
 //! The disk of a plan: the one that the agent will write the image to, by the last inspection.
 
 use super::finding::Finding;
-use super::hints::{hints_name_array, hints_of, hints_of_instance, without_ended_instance};
-use super::raid::has_software_root;
-use baton_model::disks::{DiskPlan, NoSystemDisk, Stop, SystemDisk, Target, Work, volumes};
-use baton_model::hardware::root_device::choice::{Choice, Hints, choose, impossible};
+use super::hints::without_ended_instance;
+use baton_model::disks::keys::OnlyDisk;
+use baton_model::disks::{Device, Disk, DiskInventory, MachineDisks, NoSystemDisk, RaidConfig};
+use baton_model::disks::{Stop, Target, Work};
+use baton_model::hardware::root_device::choice::{Choice, Hints, describe, impossible};
 use baton_model::image_facts::CONFIG_DRIVE_BYTES;
 use baton_model::node::record::NodeRecord;
-use baton_model::text::one_line;
-use serde_json::{Value, json};
-
-/// Maximum length of a text that a machine or a user has supplied; it has to fit into a table.
-const TEXT_CHARS_MAX: usize = 80;
 
 /// The hints whose values a BMC reports as Linux does.
 const KNOWN_TO_BMCS: [&str; 3] = ["serial", "size", "rotational"];
 
 /// The disk for the image.
+#[derive(Default)]
 pub(super) struct RootDisk {
     /// The rule by which it is chosen, and its result, in words.
     pub(super) text: String,
-    /// Its entry in the inventory; null if it is unknown.
-    pub(super) entry: Value,
-    /// Whether the deployment creates the disk, so that `entry` cannot be out of date.
-    is_new: bool,
+    /// `None` if it is unknown.
+    pub(super) device: Option<Device>,
+    /// The size of a volume that the deployment creates, which cannot be out of date.
+    new_bytes: Option<u64>,
     problem: Option<Finding>,
 }
 
 impl RootDisk {
     /// Returns the disk of a machine whose volumes stay.
-    pub(super) fn of(node: &NodeRecord, inventory: &Value) -> Self {
-        let properties = node.properties.to_map();
-        let mut hints = hints_of(node);
-        let is_root = |volume: &Value| volume["is_root_volume"] == true;
+    pub(super) fn of(node: &NodeRecord, inspected: &DiskInventory) -> Self {
+        let node = &*without_ended_instance(node);
+        let hints = node.root_device_hints();
+        let raid = RaidConfig::of(&node.raid_config);
         let rule = match &hints {
-            Some(hints) => describe_hints(hints),
-            None if volumes(&node.raid_config).iter().any(is_root) => {
-                "its root volume, else the smallest".to_owned()
-            }
+            Some(hints) => describe(hints),
+            None if raid.root_volume().is_some() => "its root volume, else the smallest".to_owned(),
             None => "the smallest".to_owned(),
         };
         let never = hints.as_ref().and_then(impossible);
-        let disks = inventory["disks"].as_array().into_iter().flatten();
-        // An empty bay has no size.
-        let disks = Vec::from_iter(disks.filter(|disk| disk["size"].is_u64()));
-        let is_from_agent = disks.iter().all(|disk| has_kernel_name(disk));
-        let mut is_complete = true;
-        if !is_from_agent {
-            is_complete = properties
-                .get("skip_block_devices")
-                .is_none_or(Value::is_null);
-            hints.iter_mut().for_each(|hints| {
-                let count = hints.len();
-                hints.retain(|key, _| {
-                    KNOWN_TO_BMCS.contains(&key.as_str())
-                        && disks.iter().any(|disk| !disk[key].is_null())
-                });
-                is_complete &= hints.len() == count;
-            });
-        }
-        let of_bmc;
-        let choice = match is_from_agent {
-            true => {
-                let (node, work) = (without_ended_instance(node), Work::before_image(None));
-                DiskPlan::new(&node, work, inventory, inventory).image
-            }
-            false => {
-                of_bmc = Vec::from_iter(disks.iter().copied().cloned());
-                choose(&of_bmc, hints.as_ref(), &Value::Null)
-            }
-        };
-        let choice = match choice {
-            _ if never.is_some() => Choice::NoDisk,
+        let disks = MachineDisks::of(node, inspected);
+        let choice = if never.is_some() {
+            Choice::NoDisk
+        } else if !raid.volumes.is_empty() || inspected.devices().all(is_empty_bay) {
             // The inspection can be older than the volumes.
-            _ if disks.is_empty() || has_volumes(node) => Choice::Unknown,
-            Choice::Disk(_) if !is_complete => Choice::Unknown,
-            choice => choice,
+            Choice::Unknown
+        } else if is_from_agent(inspected) {
+            disks.disk_plan(Work::before_image(None), inspected).image
+        } else {
+            choice_by_bmc(node, hints.clone(), inspected)
         };
-        let (result, entry) = match choice {
-            Choice::Disk(disk) => (describe_disk(disk), disk.clone()),
-            Choice::NoDisk => ("none".to_owned(), Value::Null),
-            Choice::Unknown => ("unknown".to_owned(), Value::Null),
+        let (result, device) = match choice {
+            Choice::Disk(device) => (describe_disk(&device.disk), Some(device.clone())),
+            Choice::NoDisk => ("none".to_owned(), None),
+            Choice::Unknown => ("unknown".to_owned(), None),
         };
-        let problem = match (never, choice) {
-            (Some(cause), _) => Some(Finding::certain(cause)),
-            (_, Choice::NoDisk) if hints.is_some() => Some(Finding::doubt(
+        let may_miss_root_volume = raid.has_software_root() && !node.hints_name("/dev/md");
+        let doubt = match (choice, &hints) {
+            (Choice::NoDisk, Some(_)) => Some(
                 "no inspected disk matches the root device hints (a size is in GiB, and must be exact unless it has `>=` or `<=`); without such a disk or volume, the deployment fails",
-            )),
-            (_, Choice::NoDisk) => Some(Finding::doubt(
+            ),
+            (Choice::NoDisk, None) => Some(
                 "no inspected disk has 4 GiB and is outside skip_block_devices; without such a disk or volume, the deployment fails",
-            )),
-            (_, Choice::Unknown) if hints_of(node).is_some_and(|all| has_broken_wwn(&all)) => {
-                Some(Finding::doubt(
-                    "the WWN in the root device hints has neither 16 nor 32 digits; without such a disk, the deployment fails",
-                ))
-            }
-            _ if may_miss_root_volume(node) => Some(Finding::doubt(
+            ),
+            (Choice::Unknown, Some(hints)) if has_broken_wwn(hints) => Some(
+                "the WWN in the root device hints has neither 16 nor 32 digits; without such a disk, the deployment fails",
+            ),
+            (_, Some(_)) if may_miss_root_volume => Some(
                 "the image may go to another disk than the root volume of its software RAID; `--raid` writes that volume",
-            )),
-            (_, Choice::Unknown)
-                if hints_of(node).is_some_and(|all| all.contains_key("wwn_with_extension")) =>
-            {
-                Some(Finding::doubt(
-                    "if the root disk is a LUN with several paths, the root device hint `wwn_with_extension` matches nothing, and the deployment fails; for such a LUN, use the hint `wwn` with all digits",
-                ))
-            }
+            ),
+            (Choice::Unknown, Some(hints)) if hints.contains_key("wwn_with_extension") => Some(
+                "if the root disk is a LUN with several paths, the root device hint `wwn_with_extension` matches nothing, and the deployment fails; for such a LUN, use the hint `wwn` with all digits",
+            ),
             _ => None,
         };
-        let text = format!("{rule}: {result}");
         Self {
-            text,
-            entry,
-            is_new: false,
-            problem,
+            text: format!("{rule}: {result}"),
+            device,
+            new_bytes: None,
+            problem: never.map(Finding::certain).or(doubt.map(Finding::doubt)),
         }
     }
 
     /// Returns the disk of a reinstallation that keeps the other disks. The conductor chooses by
     /// what the agent finds then, but the running system is down by that time.
-    pub(super) fn of_system(node: &NodeRecord, inventory: &Value) -> Self {
-        let disks = inventory["disks"].as_array().into_iter().flatten();
-        let disks = Vec::from_iter(disks.filter(|disk| disk["size"].is_u64()));
-        let is_from_agent = disks.iter().all(|disk| has_kernel_name(disk));
+    pub(super) fn of_system(node: &NodeRecord, inspected: &DiskInventory) -> Self {
         // A BMC has other names for the disks, and an inspection can be older than the volumes.
-        let is_comparable =
-            is_from_agent && !has_volumes(node) || hints_of_instance(node).is_none();
+        let is_comparable = node.root_device_hints().is_none()
+            || is_from_agent(inspected) && RaidConfig::of(&node.raid_config).volumes.is_empty();
         let work = Work {
-            target: Target::SystemDisk,
+            target: Target::Only(OnlyDisk::System),
             ..Work::default()
         };
-        let plan = DiskPlan::new(node, work, inventory, inventory);
-        let (entry, problem) = match (node.system_disk(), plan.image, plan.stop) {
-            (Some(SystemDisk { disk, .. }), ..) => (
-                json!({"size": disk.size, "model": disk.model, "serial": disk.serial}),
-                None,
-            ),
-            (None, Choice::Disk(entry), _) => (entry.clone(), None),
+        let disks = MachineDisks::of(node, inspected);
+        let plan = disks.disk_plan(work, inspected);
+        let mut root = Self::default();
+        match (node.system_disk(), plan.image, plan.stop) {
+            (Some(system), ..) => root.device = Some(Device::of_record(&system.disk)),
+            (None, Choice::Disk(device), _) => root.device = Some(device.clone()),
             (None, _, Some(Stop::SystemDisk(cause)))
                 if cause == NoSystemDisk::Unrecorded
                     || cause == NoSystemDisk::Several && is_comparable =>
             {
-                (Value::Null, Some(Finding::certain(cause.to_string())))
+                root.problem = Some(Finding::certain(cause.to_string()));
             }
-            (None, ..) => (
-                Value::Null,
-                Some(Finding::doubt(
+            (None, ..) => {
+                root.problem = Some(Finding::doubt(
                     "no inspection shows the disk of its root device hints; without that disk, it stops its system and fails without writing",
-                )),
-            ),
-        };
-        let result = match entry["serial"].as_str().filter(|serial| !serial.is_empty()) {
-            _ if entry.is_null() => "unknown".to_owned(),
-            Some(_) => format!(
-                "{}, serial {}",
-                describe_disk(&entry),
-                text(&entry["serial"])
-            ),
-            None => describe_disk(&entry),
-        };
-        Self {
-            text: format!("that of the system: {result}"),
-            entry,
-            is_new: false,
-            problem,
+                ));
+            }
         }
+        let result = match root.device.as_ref().map(|device| &device.disk) {
+            None => "unknown".to_owned(),
+            Some(disk) if disk.serial.is_empty() => describe_disk(disk),
+            Some(disk) => format!("{}, serial {}", describe_disk(disk), disk.serial),
+        };
+        root.text = format!("that of the system: {result}");
+        root
     }
 
     /// Returns the disk of a machine whose software RAID stays.
     pub(super) fn of_root_volume() -> Self {
         Self {
             text: "the root volume of its software RAID".to_owned(),
-            entry: Value::Null,
-            is_new: false,
-            problem: None,
+            ..Self::default()
         }
     }
 
-    /// Returns the disk of a machine that gets these `volumes` first.
-    pub(super) fn of_volumes(node: &NodeRecord, volumes: &[Value]) -> Self {
-        let root = volumes.iter().find(|one| one["is_root_volume"] == true);
-        let hints = hints_of(node).filter(|_| root.is_none());
-        let never = hints.as_ref().and_then(impossible);
-        let bytes = root.and_then(|root| root["size_gb"].as_u64()?.checked_mul(1 << 30));
-        let text = match (root, hints) {
-            (Some(root), _) => format!("the new RAID {} volume", text(&root["raid_level"])),
-            (None, Some(hints)) => format!("{}, after RAID: unknown", describe_hints(&hints)),
+    /// Returns the disk of a machine that gets the volumes of `target` first.
+    pub(super) fn of_volumes(node: &NodeRecord, target: &RaidConfig) -> Self {
+        let root = target.root_volume();
+        let hints = without_ended_instance(node).root_device_hints();
+        let hints = hints.filter(|_| root.is_none());
+        let text = match (root, &hints) {
+            (Some(root), _) => format!("the new RAID {} volume", root.raid_level()),
+            (None, Some(hints)) => format!("{}, after RAID: unknown", describe(hints)),
             (None, None) => "the smallest, after RAID: unknown".to_owned(),
         };
         Self {
             text,
-            entry: json!({"size": bytes}),
-            is_new: true,
-            problem: never.map(Finding::certain),
+            device: None,
+            new_bytes: root.and_then(|root| root.fixed_bytes()),
+            problem: hints.as_ref().and_then(impossible).map(Finding::certain),
         }
     }
 
@@ -199,28 +146,38 @@ impl RootDisk {
     pub(super) fn finding(&self, image_bytes: Option<u64>) -> Option<Finding> {
         self.problem.clone().or_else(|| {
             let needed = image_bytes?.saturating_add(CONFIG_DRIVE_BYTES);
-            let size = self.entry["size"].as_u64().filter(|size| *size < needed)?;
-            let finding = match self.is_new {
-                true => Finding::certain("the image and its config drive do not fit the root volume"),
-                false => Finding::doubt(
+            let inspected_bytes = self.device.as_ref().and_then(Device::size_bytes);
+            let size = (self.new_bytes.or(inspected_bytes)).filter(|size| *size < needed)?;
+            let finding = match self.new_bytes {
+                Some(_) => Finding::certain("the image and its config drive do not fit the root volume"),
+                None => Finding::doubt(
                     "the image and its config drive do not fit the inspected root disk; without a larger one, the deployment fails",
                 ),
             };
-            let sizes = format!(
-                "{} MiB, and it has {} MiB",
-                needed.div_ceil(1 << 20),
-                size >> 20
-            );
-            Some(finding.with(format!("they need {sizes}")))
+            let needed_mib = needed.div_ceil(1 << 20);
+            Some(finding.with(format!("they need {needed_mib} MiB, and it has {} MiB", size >> 20)))
         })
     }
 }
 
-/// Whether the root device hints can lead the image past an existing software RAID.
-fn may_miss_root_volume(node: &NodeRecord) -> bool {
-    has_software_root(&volumes(&node.raid_config))
-        && hints_of(node).is_some()
-        && !hints_name_array(node)
+/// Chooses among the drives that a BMC has listed, which lack most values of Linux.
+fn choice_by_bmc<'a>(
+    node: &NodeRecord,
+    mut hints: Option<Hints>,
+    inspected: &'a DiskInventory,
+) -> Choice<&'a Device> {
+    let mut is_complete = !node.skips_disks();
+    if let Some(hints) = &mut hints {
+        let count = hints.len();
+        hints.retain(|key, _| {
+            KNOWN_TO_BMCS.contains(&key.as_str()) && inspected.devices().any(|it| it.reports(key))
+        });
+        is_complete &= hints.len() == count;
+    }
+    match inspected.image_disk(hints.as_ref()) {
+        Choice::Disk(_) if !is_complete => Choice::Unknown,
+        choice => choice,
+    }
 }
 
 fn has_broken_wwn(hints: &Hints) -> bool {
@@ -231,28 +188,15 @@ fn has_broken_wwn(hints: &Hints) -> bool {
     digits.any(|digits| ![16, 32].contains(&digits.len()))
 }
 
-fn has_kernel_name(disk: &Value) -> bool {
-    (disk["name"].as_str()).is_some_and(|name| name.starts_with("/dev/"))
+fn is_empty_bay(device: &Device) -> bool {
+    device.size_bytes().is_none()
 }
 
-fn has_volumes(node: &NodeRecord) -> bool {
-    !volumes(&node.raid_config).is_empty()
+fn is_from_agent(inspected: &DiskInventory) -> bool {
+    (inspected.devices()).all(|device| is_empty_bay(device) || device.path().starts_with("/dev/"))
 }
 
-fn text(value: &Value) -> String {
-    let text = value.as_str().map_or_else(|| value.to_string(), Into::into);
-    one_line(&text, TEXT_CHARS_MAX)
-}
-
-fn describe_hints(hints: &Hints) -> String {
-    let pairs = hints
-        .iter()
-        .map(|(key, value)| format!("{key}={}", text(value)));
-    one_line(&pairs.collect::<Vec<_>>().join(" "), TEXT_CHARS_MAX)
-}
-
-fn describe_disk(disk: &Value) -> String {
-    let gb = disk["size"].as_u64().unwrap_or_default() / 1_000_000_000;
-    let model = disk["model"].as_str().unwrap_or_default();
-    one_line(format!("{gb} GB {model}").trim_end(), TEXT_CHARS_MAX)
+fn describe_disk(disk: &Disk) -> String {
+    let text = format!("{} GB {}", disk.size / 1_000_000_000, disk.model);
+    text.trim_end().to_owned()
 }

@@ -1,6 +1,7 @@
 //! Compares what an image contains with what is known of a machine. A machine is refused only for
 //! its architecture, which no repair changes, and for the boot mode that the deployment asks for.
 
+use baton_model::disks::{Device, DiskInventory};
 use baton_model::hardware::PowerDriver;
 use baton_model::image_facts::ImageFacts;
 use baton_model::machine::BootMode;
@@ -54,21 +55,20 @@ fn has_no_loader(image: &ImageFacts) -> bool {
 
 /// Whether the image is for other sectors than `disk` had at the inspection. If the inspection does
 /// not show which disk that is, all its disks count.
-fn has_other_sectors(image: &ImageFacts, inventory: &Value, disk: &Value) -> bool {
-    let differs = |disk: &Value| {
-        let sizes = image.sector_size.zip(disk["logical_sectors"].as_u64());
+fn has_other_sectors(image: &ImageFacts, inspected: &DiskInventory, disk: Option<&Device>) -> bool {
+    let differs = |disk: &Device| {
+        let sizes = image.sector_size.zip(disk.sector_bytes());
         sizes.is_some_and(|(wanted, own)| u64::from(wanted) != own)
     };
-    let disks = inventory["disks"].as_array().map_or(&[][..], Vec::as_slice);
-    differs(disk) || !disks.is_empty() && disks.iter().all(differs)
+    disk.is_some_and(differs) || inspected.devices().len() > 0 && inspected.devices().all(differs)
 }
 
 /// Returns what probably keeps the machine from booting the image from `disk`.
 pub(super) fn doubts(
     image: &ImageFacts,
     node: &NodeRecord,
-    inventory: &Value,
-    disk: &Value,
+    inspected: &DiskInventory,
+    disk: Option<&Device>,
 ) -> impl Iterator<Item = &'static str> {
     let is_secure = node.secure_boot == Some(true);
     let all = [
@@ -89,7 +89,7 @@ pub(super) fn doubts(
             "Secure Boot is on, and refuses an iPXE that is not signed: switch it off, or boot by virtual media",
         ),
         (
-            has_other_sectors(image, inventory, disk),
+            has_other_sectors(image, inspected, disk),
             "the image is for another sector size than the inspected root disk has",
         ),
     ];
@@ -103,7 +103,7 @@ mod tests {
     use serde_json::json;
 
     fn warning(image: &ImageFacts, node: &NodeRecord) -> Option<&'static str> {
-        doubts(image, node, &Value::Null, &Value::Null).next()
+        doubts(image, node, &DiskInventory::default(), None).next()
     }
 
     #[test]
@@ -120,9 +120,10 @@ mod tests {
             (Value::Null, None, false),
         ] {
             let disks = json!([{"logical_sectors": 4096}, {"logical_sectors": second}]);
-            let disk = root.map_or(&Value::Null, |root| &disks[root]);
+            let inspected = DiskInventory::of_list(&disks);
+            let disk = root.and_then(|root| inspected.devices().nth(root));
             let (node, inventory) = (NodeRecord::default(), json!({"disks": disks}));
-            let found = doubts(&image, &node, &inventory, disk).next();
+            let found = doubts(&image, &node, &inspected, disk).next();
             assert_eq!(found.is_some(), warns, "{root:?} of {disks}");
             assert_eq!(check(&image, &node, &inventory), Ok(()));
         }

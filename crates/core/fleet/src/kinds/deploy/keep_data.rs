@@ -1,27 +1,12 @@
 //! A reinstallation that writes only the disk of the former system (ADR 77).
 
 use super::finding::Finding;
-use baton_model::disks::SAME_DISK;
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
 use baton_model::state::ClusterState;
-use serde_json::{Value, json};
-
-/// The key of `instance_info` that marks such a reinstallation. If it fails, a plain deployment
-/// must not take it up, because that could choose another disk.
-pub(super) const MARKER: &str = "baton_keeps_data";
+use serde_json::Value;
 
 pub(super) const EFFECT: &str = "the image overwrites the disk of the present system; no cleaning runs, so the other disks keep their data";
-
-/// Returns `deploy_steps` for the provision request.
-pub(super) fn steps() -> Vec<Value> {
-    vec![write_image_step(SAME_DISK)]
-}
-
-/// Returns the step `write_image` with its usual priority, and the argument that names its disk.
-pub(super) fn write_image_step(disk: &str) -> Value {
-    json!({"interface": "deploy", "step": "write_image", "priority": 80, "args": {disk: true}})
-}
 
 /// The steps of the interface `deploy` that every deployment has.
 const USUAL_STEPS: [&str; 6] = [

@@ -6,7 +6,8 @@ use super::finding::Finding;
 use super::network::Network;
 use super::raid::{self, Arrays};
 use super::{first_boot, fit, keep_data};
-use baton_model::disks::NEXT_IMAGE;
+use baton_model::disks::keys::{NextImage, OnlyDisk};
+use baton_model::disks::{DiskInventory, RaidConfig};
 use baton_model::node::record::NodeRecord;
 use baton_model::rollout::Deployment;
 use baton_model::state::ClusterState;
@@ -22,7 +23,7 @@ pub(super) struct Plan {
     pub(super) arguments: Map<String, Value>,
     pub(super) findings: Vec<Finding>,
     /// The volumes that `--raid` creates, whether or not it is given.
-    pub(super) volumes: Option<Vec<Value>>,
+    pub(super) volumes: Option<RaidConfig>,
     /// The disk that `--raid` would write, if that option decides on the disk.
     pub(super) disk_with_raid: Option<String>,
     arrays: Arrays,
@@ -55,7 +56,8 @@ impl Plan {
             findings.push(Finding::doubt("its inventory was not compared").with(error.to_string()));
             Value::Null
         });
-        let node = &node.with_expected_remote_disks(state, &inventory, true);
+        let inspected = DiskInventory::of(&inventory);
+        let node = &node.with_expected_remote_disks(state, &inspected, true);
 
         let volumes = raid::wanted(node, arrays).filter(|_| !wanted.keeps_data);
         let created = volumes.as_ref().filter(|_| wanted.raid);
@@ -66,14 +68,14 @@ impl Plan {
         };
         let disk_with_raid = raid_disk.as_ref().map(|disk| disk.text.clone());
         let disk = match raid_disk {
-            _ if wanted.keeps_data => RootDisk::of_system(node, &inventory),
+            _ if wanted.keeps_data => RootDisk::of_system(node, &inspected),
             Some(disk) if wanted.raid => disk,
-            _ => RootDisk::of(node, &inventory),
+            _ => RootDisk::of(node, &inspected),
         };
         needed(fit::check(&wanted.facts, node, &inventory), &mut findings);
         findings.extend(disk.finding(wanted.facts.bytes));
-        findings
-            .extend(fit::doubts(&wanted.facts, node, &inventory, &disk.entry).map(Finding::doubt));
+        let doubts = fit::doubts(&wanted.facts, node, &inspected, disk.device.as_ref());
+        findings.extend(doubts.map(Finding::doubt));
 
         findings.extend(first_boot::old_ignition(wanted));
 
@@ -89,16 +91,16 @@ impl Plan {
         }
         let mut steps =
             created.and_then(|volumes| needed(raid::steps(node, volumes), &mut findings));
-        if created.is_some_and(|volumes| raid::has_software_root(volumes))
+        if created.is_some_and(RaidConfig::has_software_root)
             && arrays == Arrays::Kept
-            && !baton_model::disks::volumes(&node.raid_config).is_empty()
+            && !RaidConfig::of(&node.raid_config).volumes.is_empty()
         {
             findings.push(Finding::doubt(
                 "`--raid` deletes all its software RAID, also an array that its system has created; `--keep-data` keeps those",
             ));
         }
         if wanted.keeps_data {
-            steps = Some(keep_data::steps());
+            steps = Some(vec![OnlyDisk::System.write_image_step()]);
             findings.extend(keep_data::findings(state, node));
         } else if wanted.raid && keeps_root_volume {
             steps = Some(raid::root_volume_steps(node));
@@ -124,14 +126,15 @@ impl Plan {
         wanted: &Deployment,
     ) -> Map<String, Value> {
         let has_system = super::has_system(node) || node.has_intact_system;
-        if wanted.raid && self.disk_with_raid.is_some() || !has_system {
-            let is_needed = has_system || !node.holders().is_empty();
-            return Map::from_iter(is_needed.then(|| (NEXT_IMAGE.to_owned(), false.into())));
+        let image = NextImage {
+            checks_disk: has_system && !(wanted.raid && self.disk_with_raid.is_some()),
+            needed_bytes: wanted.facts.bytes_with_drive(),
+        };
+        let mut arguments = Map::new();
+        if has_system || !node.holders().is_empty() {
+            image.add_to(&mut arguments);
         }
-        Map::from_iter([(
-            NEXT_IMAGE.to_owned(),
-            wanted.facts.bytes_with_drive().into(),
-        )])
+        arguments
     }
 
     /// Returns why the machine is not deployed.

@@ -1,12 +1,16 @@
 //! Tests of the plan for a machine's disks.
 
 use super::*;
-use crate::disks::{Instances, NEXT_IMAGE, RemoteDisks, SystemDisk, without_kept_members};
+use crate::disks::tests::counted;
+use crate::disks::{RaidConfig, RemoteDisks, SystemDisk};
 use crate::ids::{NodeId, WallMs};
 use crate::json::Json;
+use crate::machine::Flow;
 use crate::node::provision::ProvisionState;
+use crate::node::record::NodeRecord;
 use crate::object::{Kind, Object};
 use crate::state::{ClusterState, Stored};
+use serde_json::{Value, json};
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -15,7 +19,7 @@ fn to_json(value: &Value) -> Json {
 }
 
 /// Each disk is `name:serial:GiB`. A serial number that begins with `L` is that of a LUN.
-fn inventory(disks: &str) -> Value {
+fn document(disks: &str) -> Value {
     let entry = |disk: &str| {
         let parts = Vec::from_iter(disk.split(':'));
         json!({
@@ -30,6 +34,10 @@ fn inventory(disks: &str) -> Value {
     }
 }
 
+fn inventory(disks: &str) -> DiskInventory {
+    DiskInventory::of(&document(disks))
+}
+
 fn node(number: u128, hints: &Value) -> NodeRecord {
     let mut node = NodeRecord::new(NodeId(Uuid::from_u128(number)), "ipmi".into(), WallMs(0));
     node.properties = to_json(&json!({"root_device": hints}));
@@ -38,7 +46,7 @@ fn node(number: u128, hints: &Value) -> NodeRecord {
 }
 
 fn record_first(node: &mut NodeRecord, disks: &str) {
-    let system = SystemDisk::of(&inventory(disks)["disks"][0]);
+    let system = SystemDisk::of(&inventory(disks).devices[0].disk);
     node.edit_disks(|record| record.system = Some(system));
 }
 
@@ -47,8 +55,9 @@ fn outcome(node: &NodeRecord, work: Work, today: &str, inspected: &str) -> Strin
     outcome_on(node, work, &inventory(today), inspected)
 }
 
-fn outcome_on(node: &NodeRecord, work: Work, today: &Value, inspected: &str) -> String {
-    let plan = DiskPlan::new(node, work, today, &inventory(inspected));
+fn outcome_on(node: &NodeRecord, work: Work, today: &DiskInventory, inspected: &str) -> String {
+    let disks = MachineDisks::of(node, today);
+    let plan = disks.disk_plan(work, &inventory(inspected));
     match (plan.stop, plan.image) {
         (Some(Stop::SystemDisk(NoSystemDisk::Unrecorded)), _) => "unrecorded".to_owned(),
         (Some(Stop::SystemDisk(_) | Stop::RootVolume(..)), _) => "uncertain".to_owned(),
@@ -56,9 +65,7 @@ fn outcome_on(node: &NodeRecord, work: Work, today: &Value, inspected: &str) -> 
         (Some(Stop::Remote(_)), _) => "remote".to_owned(),
         (Some(Stop::SkippedArray(_)), _) => "skipped array".to_owned(),
         (Some(Stop::TooSmall(..)), _) => "too small".to_owned(),
-        (None, Choice::Disk(disk)) if plan.names_image_disk => {
-            disk["name"].as_str().unwrap().replace("/dev/", "")
-        }
+        (None, Choice::Disk(disk)) if plan.names_image_disk => disk.path().replace("/dev/", ""),
         (None, _) => "agent".to_owned(),
     }
 }
@@ -126,9 +133,9 @@ fn only_a_single_new_local_disk_replaces_that_of_the_system() {
         let mut node = node(1, &hints);
         record_first(&mut node, before);
         node.note_system_hints();
-        let known = crate::disks::counted(&node, &inventory(before));
+        let known = counted(&node, &inventory(before));
         node.edit_disks(|disks| disks.known = known);
-        let found = crate::disks::replacement_disk(&node, &inventory(today));
+        let found = MachineDisks::of(&node, &inventory(today)).replacement_disk();
         assert_eq!(
             found.as_ref().map(|one| &*one.disk.serial),
             expected,
@@ -173,7 +180,7 @@ fn only_the_raid_steps_before_the_image_decide_on_its_disk() {
     };
     let [raid, write, erase] = [
         "raid.apply_configuration",
-        INSTALLING[0],
+        "deploy.write_image",
         "deploy.erase_devices",
     ];
     for (steps, index, target, erases_first) in [
@@ -208,7 +215,12 @@ fn keeping_data_without_a_record_needs_an_identifier_or_an_inspection() {
         (&none, "sda:A:9", "sda:DATA:9 sdb:A:9", "sdb"),
         (&size, "sda:A:9 sdb:DATA:20", "sda:DATA:20 sdb:A:9", "sdb"),
     ] {
-        let found = outcome(&node(1, hints), work(Target::SystemDisk), today, inspected);
+        let found = outcome(
+            &node(1, hints),
+            work(Target::Only(OnlyDisk::System)),
+            today,
+            inspected,
+        );
         assert_eq!(found, expected, "{hints} {inspected} {today}");
     }
 }
@@ -255,11 +267,11 @@ fn booted(hints: &Value, instances: Instances, today: &str) -> NodeRecord {
 
 fn after_boot(mut own: NodeRecord, today: &str) -> NodeRecord {
     let mut other = node(2, &json!({}));
-    other.set_remote_disks(RemoteDisks::of(&other, &inventory("sdx:LS:5")).decide());
+    other.set_remote_disks(RemoteDisks::of(&inventory("sdx:LS:5")).decide_kept(&other, false));
     let state = ClusterState::restore([Stored::Node(Arc::new(other))]);
-    let today = inventory(today);
-    let remote = RemoteDisks::of(&own, &today).compare_with_records(&state);
-    own.set_remote_disks(remote.decide());
+    let remote = RemoteDisks::of_boot(&state, &own, &inventory(today)).unwrap();
+    let gets_image = own.is_deploying() || own.expects_image();
+    own.set_remote_disks(remote.decide_kept(&own, gets_image));
     own
 }
 
@@ -329,7 +341,7 @@ fn beside_skipped_disks_only_a_lun_that_no_other_node_has_shown_gets_the_image()
 
 #[test]
 fn a_cleaning_keeps_a_lun_beside_skipped_disks_unless_an_image_follows() {
-    for (info, expected) in [(json!({}), "sdb"), (json!({NEXT_IMAGE: 1}), "")] {
+    for (info, expected) in [(json!({}), "sdb"), (json!({"baton_next_image": 1}), "")] {
         let mut own = node(1, &json!({}));
         own.properties = to_json(&json!({"skip_block_devices": [{"serial": "A"}]}));
         own.provision_state = ProvisionState::CleanWait;
@@ -345,7 +357,7 @@ fn a_preview_does_not_promise_to_keep_a_lun_that_can_get_the_image() {
     let cleaned = after_boot(own, "sda:A:9 sdb:L1:5");
     for (gets_image, expected) in [(true, ""), (false, "sdb")] {
         let state = ClusterState::default();
-        let node = cleaned.with_expected_remote_disks(&state, &Value::Null, gets_image);
+        let node = cleaned.with_expected_remote_disks(&state, &inventory(""), gets_image);
         assert_eq!(kept(&node), expected);
     }
 }
@@ -356,7 +368,7 @@ fn an_inspection_from_before_the_upgrade_shows_a_shared_disk() {
     own.edit_disks(|record| record.instances = Instances::Former);
     other.provision_state = ProvisionState::Active;
     let inspection = Object {
-        body: to_json(&json!({"inventory": inventory("sda:LS:5")})).into(),
+        body: to_json(&json!({"inventory": document("sda:LS:5")})).into(),
         ..Object::new(Kind::Inventory, other.id.0, WallMs(0))
     };
     let state = ClusterState::restore([
@@ -364,8 +376,8 @@ fn an_inspection_from_before_the_upgrade_shows_a_shared_disk() {
         Stored::Object(inspection.into()),
     ]);
     let today = inventory("sda:A:9 sdb:LS:5 sdc:L1:5");
-    let remote = RemoteDisks::of(&own, &today).compare_with_inspections(&state);
-    own.set_remote_disks(remote.decide());
+    let remote = RemoteDisks::of_boot(&state, &own, &today).unwrap();
+    own.set_remote_disks(remote.decide_kept(&own, true));
     assert_eq!(kept(&own), "sdb");
 }
 
@@ -373,24 +385,22 @@ fn an_inspection_from_before_the_upgrade_shows_a_shared_disk() {
 fn without_an_inventory_the_last_inspection_shows_the_remote_disks() {
     let mut own = node(1, &json!({}));
     let inspection = Object {
-        body: to_json(&json!({"inventory": inventory("sda:A:9 sdb:LS:5")})).into(),
+        body: to_json(&json!({"inventory": document("sda:A:9 sdb:LS:5")})).into(),
         ..Object::new(Kind::Inventory, own.id.0, WallMs(0))
     };
     let state = ClusterState::restore([Stored::Object(inspection.into())]);
-    own.set_remote_disks(RemoteDisks::of_boot(&state, &own, Value::Null).unwrap());
-    let plan = DiskPlan::new(&own, Work::default(), &Value::Null, &Value::Null);
-    assert_eq!(json!(plan.skipped), json!([{"serial": "LS"}]));
-    assert_eq!(RemoteDisks::of_boot(&state, &own, Value::Null), None);
+    let remote = RemoteDisks::of_boot(&state, &own, &inventory("")).unwrap();
+    own.set_remote_disks(remote.decide_kept(&own, false));
+    let skipped = MachineDisks::of(&own, &inventory("")).added_skip_hints();
+    assert_eq!(json!(skipped), json!([{"serial": "LS"}]));
+    assert_eq!(RemoteDisks::of_boot(&state, &own, &inventory("")), None);
 }
 
 #[test]
 fn the_agent_skips_a_kept_disk_with_its_partitions_and_no_other() {
     let today = "sda:LS:5 sdaa:A:9";
     let node = booted(&json!({}), Instances::Former, today);
-    let skipped = |today: &str| {
-        let today = inventory(today);
-        json!(DiskPlan::new(&node, Work::default(), &today, &Value::Null).skipped)
-    };
+    let skipped = |today| json!(MachineDisks::of(&node, &inventory(today)).added_skip_hints());
     assert_eq!(
         skipped(today),
         json!([{"serial": "LS"}, {"name": "/dev/sda"}])
@@ -418,7 +428,9 @@ fn a_software_raid_gets_no_kept_member() {
     ] {
         let config =
             json!({"logical_disks": [{"controller": "software", "physical_disks": members}]});
-        let made = without_kept_members(&node, config, &inventory(today)).ok();
+        let disks = MachineDisks::of(&node, &inventory(today));
+        let made = disks.without_kept_members(RaidConfig::of_value(&config));
+        let made = made.ok().map(|made| made.to_argument());
         let made = made
             .as_ref()
             .map(|made| &made["logical_disks"][0]["physical_disks"]);
@@ -440,10 +452,10 @@ fn the_agent_gets_a_disk_beside_a_kept_lun_although_a_skipped_one_is_uncertain()
 }
 
 /// Returns an inventory in which `md127` is on `sda` and `sdb`.
-fn with_mirror(disks: &str) -> Value {
+fn with_mirror(disks: &str) -> DiskInventory {
     let mut today = inventory(disks);
     let lines = ["sda", "sdb"].map(|disk| format!(r#"KNAME="md127" PKNAME="{disk}""#));
-    crate::disks::add_lsblk(&mut today, &lines.join("\n"));
+    today.add_lsblk(&lines.join("\n"));
     today
 }
 
@@ -509,22 +521,32 @@ fn a_hint_names_a_disk_by_either_link_of_its_slot() {
     ] {
         let (hint, mut today) = (
             json!({"by_path": link(written)}),
-            inventory("sda:A:500 sdb:B:100"),
+            document("sda:A:500 sdb:B:100"),
         );
         today["disks"][0]["by_path"] = link("pci-0000:00:17.0-ata-2.1").into();
         for (reported, is_missed) in [(reported, true), (written, false)] {
             today["disks"][1]["by_path"] = link(reported).into();
-            let plan = |node| DiskPlan::new(&node, work(Target::Usual), &today, &Value::Null);
-            let hinted = plan(node(1, &hint));
-            assert_eq!(hinted.image, Choice::Disk(&today["disks"][1]));
-            assert_eq!(hinted.names_image_disk, is_missed, "{reported}");
+            let today = DiskInventory::of(&today);
+            let plan = |node: NodeRecord| {
+                let disks = MachineDisks::of(&node, &today);
+                let plan = disks.disk_plan(work(Target::Usual), &today);
+                let Choice::Disk(device) = plan.image else {
+                    panic!("no disk for {reported}")
+                };
+                (
+                    device.path().to_owned(),
+                    plan.names_image_disk,
+                    json!(plan.skipped),
+                )
+            };
+            let (name, is_named, _) = plan(node(1, &hint));
+            assert_eq!((&*name, is_named), ("/dev/sdb", is_missed), "{reported}");
 
             let mut skipping = node(1, &Value::Null);
             skipping.properties = to_json(&json!({"skip_block_devices": [hint]}));
-            let skipping = plan(skipping);
-            assert_eq!(skipping.image, Choice::Disk(&today["disks"][0]));
+            let (name, _, skipped) = plan(skipping);
             let added = json!(is_missed.then(|| json!({"name": "/dev/sdb"})).as_slice());
-            assert_eq!(json!(skipping.skipped), added, "{reported}");
+            assert_eq!((&*name, skipped), ("/dev/sda", added), "{reported}");
         }
     }
 }

@@ -3,7 +3,8 @@
 use super::Occasion::{Deployment, Redeployment, Release};
 use super::*;
 use crate::disks::record::{KeepReason, RemoteDisk, SystemDisk};
-use crate::disks::{AgentErasure, ErasureRecord, Handover, add_lsblk, counted};
+use crate::disks::tests::counted;
+use crate::disks::{AgentErasure, DiskInventory, ErasureRecord, Handover};
 use crate::ids::WallMs;
 use crate::json::Json;
 use crate::node::provision::ProvisionState::{
@@ -28,9 +29,9 @@ fn lend(node: &mut NodeRecord, lessee: &str) {
     change(node, |node| node.lessee = lessee);
 }
 
-fn inventory(serials: &str) -> Value {
+fn inventory(serials: &str) -> DiskInventory {
     let disk = |serial| json!({"name": format!("/dev/{serial}"), "serial": serial, "size": 9});
-    json!({"disks": Vec::from_iter(serials.chars().map(disk))})
+    DiskInventory::of_list(&serials.chars().map(disk).collect())
 }
 
 fn know(node: &mut NodeRecord, serials: &str) {
@@ -55,10 +56,10 @@ fn released(lessee: &str) -> NodeRecord {
     node
 }
 
-fn erase(node: &mut NodeRecord, inventory: &Value) {
+fn erase(node: &mut NodeRecord, inventory: &DiskInventory) {
     node.begin_handover(Handover { is_added: true });
     let found = AgentErasure {
-        inventory: Json::from_map(inventory.as_object().unwrap()),
+        inventory: inventory.clone(),
         ..AgentErasure::default()
     };
     let (record, _) = ErasureRecord::of(node, &found, true);
@@ -169,17 +170,17 @@ fn only_an_edit_of_an_available_node_starts_an_erasure() {
 fn a_disk_that_was_passed_keeps_its_holder_until_it_is_erased_or_replaced() {
     let with_b = |is_read_only: u8| {
         let mut all = inventory("AB");
-        add_lsblk(&mut all, &format!(r#"KNAME="B" RO="{is_read_only}""#));
+        all.add_lsblk(&format!(r#"KNAME="B" RO="{is_read_only}""#));
         all
     };
     for passed in [inventory("A"), with_b(1)] {
         let mut node = released("red");
         erase(&mut node, &passed);
         lend(&mut node, "blue");
-        assert!(node.holders().has_passed_disk());
+        assert!(node.has_passed_disk());
         let is_due = |today| {
             Deployment
-                .returned_data(&node, Separation::On, today)
+                .returned_data(&MachineDisks::of(&node, today), Separation::On)
                 .is_some()
         };
         let repaired = with_b(0);
@@ -197,7 +198,7 @@ fn a_disk_that_is_gone_at_a_rebuild_keeps_its_holder() {
     know(&mut node, "A");
     enter(&mut node, &[Deleting, Cleaning]);
     erase(&mut node, &inventory("A"));
-    let holder = Release.returned_data(&node, Separation::On, &inventory("AB"));
+    let holder = Release.returned_data(&MachineDisks::of(&node, &inventory("AB")), Separation::On);
     assert_eq!(holder.unwrap().to_string(), "project red");
 }
 
@@ -235,13 +236,10 @@ fn a_disk_with_room_beside_an_array_that_stays_is_reported() {
         let member = format!(
             r#"KNAME="B1" PKNAME="B" TYPE="part" FSTYPE="linux_raid_member" SIZE="{member_bytes}""#
         );
-        add_lsblk(
-            &mut found,
-            &format!("KNAME=\"B\" SIZE=\"9000000000\"\n{member}"),
-        );
+        found.add_lsblk(&format!("KNAME=\"B\" SIZE=\"9000000000\"\n{member}"));
         let mut cleaned = released("");
         let agent = AgentErasure {
-            inventory: Json::from_map(found.as_object().unwrap()),
+            inventory: found.clone(),
             ..AgentErasure::default()
         };
         let (record, _) = ErasureRecord::of(&cleaned, &agent, false);
@@ -251,14 +249,14 @@ fn a_disk_with_room_beside_an_array_that_stays_is_reported() {
         assert_eq!(foreign.is_some(), is_reported);
 
         erase(&mut node, &found);
-        assert_eq!(node.holders().has_passed_disk(), is_reported);
+        assert_eq!(node.has_passed_disk(), is_reported);
     }
 }
 
 #[test]
 fn a_shared_disk_keeps_its_holder_until_it_is_erased() {
     let share = |node: &mut NodeRecord, is_shared: bool| {
-        let disk = SystemDisk::of(&inventory("L")["disks"][0]);
+        let disk = SystemDisk::of(&inventory("L").devices[0].disk);
         let kept = is_shared.then(|| KeepReason::Shared("other".into()));
         node.set_remote_disks([RemoteDisk { disk, kept }].into());
     };
@@ -267,9 +265,10 @@ fn a_shared_disk_keeps_its_holder_until_it_is_erased() {
     erase(&mut node, &inventory("ABL"));
     lend(&mut node, "blue");
     know(&mut node, "ABC");
-    assert!(node.holders().has_passed_disk());
+    assert!(node.has_passed_disk());
     let is_due = |node: &NodeRecord| {
-        let holder = Deployment.returned_data(node, Separation::On, &inventory("ABCL"));
+        let holder =
+            Deployment.returned_data(&MachineDisks::of(node, &inventory("ABCL")), Separation::On);
         holder.is_some()
     };
     assert!(!is_due(&node));

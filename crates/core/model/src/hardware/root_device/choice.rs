@@ -5,20 +5,26 @@
 
 use super::{RANGE, check_hints, parse};
 use crate::driver::python::{bool_from_str, display};
-use crate::machine::DISK_BYTES_MIN;
+use crate::text::one_line;
 use serde_json::{Map, Value};
 use std::cmp::Ordering;
 
 /// The value of `root_device`.
 pub type Hints = Map<String, Value>;
 
+/// The smallest disk that Ironic writes an image to.
+pub const DISK_BYTES_MIN: u64 = 4 << 30;
+
+/// The longest text for hints, which has to fit into a table.
+const HINTS_CHARS_MAX: usize = 96;
+
 const BY_PATH: &str = "/dev/disk/by-path/";
 
 /// The result of [`choose`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Choice<'a> {
+pub enum Choice<D> {
     /// The agent takes this disk.
-    Disk(&'a Value),
+    Disk(D),
     /// The agent fails.
     NoDisk,
     /// That depends on something that an inventory lacks.
@@ -31,6 +37,16 @@ pub fn hints_in(instance_info: &Hints, properties: &Hints) -> Option<Hints> {
     let places = [instance_info, properties].into_iter();
     let mut all = places.filter_map(|fields| fields.get("root_device")?.as_object());
     all.find(|hints| !hints.is_empty()).cloned()
+}
+
+/// Returns hints as a text for users.
+#[must_use]
+pub fn describe(hints: &Hints) -> String {
+    let pairs = hints.iter().map(|(key, value)| match value.as_str() {
+        Some(text) => format!("{key}={text}"),
+        None => format!("{key}={value}"),
+    });
+    one_line(&Vec::from_iter(pairs).join(" "), HINTS_CHARS_MAX)
 }
 
 /// Returns the hint for a device file. A link in `/dev/disk/by-id` that has a WWN becomes that WWN,
@@ -85,7 +101,11 @@ fn is_partition(device: &str) -> bool {
 
 /// Chooses among `disks`. `skipped` is the node's property `skip_block_devices`.
 #[must_use]
-pub fn choose<'a>(disks: &'a [Value], hints: Option<&Hints>, skipped: &Value) -> Choice<'a> {
+pub fn choose<'a>(
+    disks: impl IntoIterator<Item = &'a Value>,
+    hints: Option<&Hints>,
+    skipped: &Value,
+) -> Choice<&'a Value> {
     let mut left = Vec::from_iter(disks);
     for skip in skipped.as_array().into_iter().flatten() {
         // Invalid hints include `volume_name`, which names a software RAID and its disks.

@@ -29,13 +29,6 @@ pub const LESSEE: &str = "lessee";
 /// instance.
 pub const LESSEE_IS_AUTOMATIC: &str = "automatic_lessee";
 
-/// The key of a step that baton has added to a cleaning for the deploy agent. The BMC never runs
-/// such a step, although it may have one of that name.
-pub const IN_BAND: &str = "baton_in_band";
-
-/// The key of an [`IN_BAND`] step whose value the agent gets as `target_raid_config`.
-pub const RAID_TARGET: &str = "baton_raid_target";
-
 impl Flow {
     /// Returns the flow that a working, waiting or hold state belongs to.
     #[must_use]
@@ -109,7 +102,7 @@ pub fn forget_ramdisk(node: &NodeRecord) -> Option<NodeChange> {
 /// clean steps.
 #[must_use]
 pub fn flow_in_agent(node: &NodeRecord, flow: Flow, step: &Value) -> Flow {
-    let erases = name(step) == crate::disks::ERASE_STEP || step[IN_BAND] == true;
+    let erases = name(step) == crate::disks::ERASE_STEP || crate::disks::keys::is_added(step);
     match erases && node.holders().handover.is_some() {
         true => Flow::Clean,
         false => flow,

@@ -36,7 +36,8 @@ impl Progress {
         format!("{}_{suffix}", self.flow.as_str())
     }
 
-    fn steps(&self) -> &[Value] {
+    /// Returns all steps of the flow.
+    pub fn steps(&self) -> &[Value] {
         self.info
             .get(&self.key("steps"))
             .and_then(Value::as_array)

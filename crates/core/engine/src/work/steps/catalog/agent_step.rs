@@ -4,11 +4,12 @@ use crate::work::steps::step::{Outcome, Step, StepResult, StepRun, perform};
 use crate::work::steps::{erasure, raid_config};
 use crate::work::{Next, NodeView, agent};
 use baton_model::command::{NodeChange, by};
+use baton_model::disks::keys;
 use baton_model::json::Json;
 use baton_model::machine::{AgentCall, CallResponse};
 use baton_model::node::provision::Verb;
 use baton_model::node::ramdisk::Ramdisk;
-use baton_model::node::steps::{IN_BAND, Progress};
+use baton_model::node::steps::Progress;
 
 /// Moves the node to its waiting provision state (such as `clean wait`), and then polls the agent
 /// until the call is done.
@@ -54,7 +55,7 @@ impl Step for AgentStep {
     fn finish(&self, run: StepRun<'_>, last: Option<CallResponse>) -> StepResult {
         let changes = match last {
             // An erasure changes neither the root device hints nor the other properties.
-            Some(CallResponse::Raid(_)) if run.step[IN_BAND] == true => {
+            Some(CallResponse::Raid(_)) if keys::is_added(&run.step) => {
                 return Ok(erasure::after_raid_step(run.view.node, &run.step));
             }
             Some(CallResponse::StepFailed(error)) => {

@@ -25,7 +25,7 @@ use baton_model::machine::Job;
 use baton_model::node::power::PowerRequest::{Off, On, Reboot};
 use baton_model::node::ramdisk::boots_from_volume;
 use baton_model::node::record::NodeRecord;
-use baton_model::node::steps::{IN_BAND, is_for_children, is_manual, name, string_field};
+use baton_model::node::steps::{is_for_children, is_manual, name, string_field};
 use bios::ChangeBios;
 use fixed_jobs::FixedJobs;
 use serde_json::Value;
@@ -252,7 +252,9 @@ pub(in crate::work) fn resolve(
     }
     let is_automated = Flow::of(node.provision_state) == Some(Clean) && !is_manual(node);
     let row = rows_named(step).find(|row| row.is_offered_by(node));
-    let row = row.filter(|row| !(is_automated && row.only_on_request) && step[IN_BAND] != true);
+    let row = row.filter(|row| {
+        !(is_automated && row.only_on_request) && !baton_model::disks::keys::is_added(step)
+    });
     match row.filter(|row| !row.step.is_left_to_agent(node, step)) {
         Some(row) => row.flows.contains(&flow).then_some(row),
         // Assume that the deploy agent has this step. That can be checked only after the agent has

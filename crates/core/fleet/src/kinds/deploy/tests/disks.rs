@@ -1,14 +1,17 @@
 //! The disk of a plan, against the one that the agent takes.
 
 use super::*;
-use baton_model::disks::{AgentErasure, ErasureRecord};
-use baton_model::disks::{DiskPlan, DiskRecord, ROOT_VOLUME, SystemDisk, Target, Work};
+use baton_model::disks::keys::OnlyDisk;
+use baton_model::disks::{AgentErasure, DiskInventory, ErasureRecord};
+use baton_model::disks::{DiskRecord, MachineDisks, Target, Work};
 use baton_model::hardware::RaidInterface;
 use baton_model::hardware::root_device::check_hints;
 use baton_model::hardware::root_device::choice::Choice;
 use baton_model::node::provision::ProvisionState;
 use proptest::collection::vec;
 use proptest::sample::select;
+
+const ROOT_VOLUME: &str = "baton_root_volume";
 
 /// Most disks have no whole number of GiB.
 const SIZES: [u64; 5] = [
@@ -19,15 +22,16 @@ const SIZES: [u64; 5] = [
     1_920_383_410_176,
 ];
 
-/// Returns the disk that the conductor names to the agent.
-fn named<'a>(node: &NodeRecord, target: Target, inventory: &'a Value) -> Result<&'a Value, String> {
+/// Returns the name of the disk that the conductor gives the agent.
+fn named(node: &NodeRecord, target: Target, inventory: &Value) -> Result<String, String> {
     let work = Work {
         target,
         ..Work::default()
     };
-    let plan = DiskPlan::new(node, work, inventory, &Value::Null);
+    let disks = MachineDisks::of(node, &DiskInventory::of(inventory));
+    let plan = disks.disk_plan(work, &DiskInventory::default());
     match plan.image {
-        Choice::Disk(disk) if plan.names_image_disk => Ok(disk),
+        Choice::Disk(disk) if plan.names_image_disk => Ok(disk.path().to_owned()),
         _ => Err(format!("{:?}", plan.stop)),
     }
 }
@@ -207,7 +211,7 @@ fn the_agent_takes_the_disk_of_the_plan() {
             Some(_) => Value::Null,
             None if disk.text.ends_with("unknown") => continue,
             None if disk.text.starts_with("the new RAID") => json!("/dev/md0"),
-            None => disk.entry["name"].clone(),
+            None => json!(disk.device.as_ref().map(|device| device.path())),
         };
         wrong.extend((planned != taken).then(|| format!("{}, not {taken}: {input}", disk.text)));
         known += 1;
@@ -306,7 +310,7 @@ fn the_arrays_of_a_free_machine_have_no_data_only_after_an_erasure() {
     node.provision_state = ProvisionState::Available;
     assert_eq!(Arrays::expected(&node, Provided::default()), Arrays::Kept);
     let report = AgentErasure {
-        inventory: to_json(&json!({"disks": [{"name": "/dev/sda"}, {"name": "/dev/sdb"}]})),
+        inventory: DiskInventory::of_list(&json!([{"name": "/dev/sda"}, {"name": "/dev/sdb"}])),
         ..AgentErasure::default()
     };
     for (erased, expected) in [
@@ -360,11 +364,11 @@ fn each_of_two_deployments_writes_the_root_volume() {
             let hints = (!creates_raid).then(|| {
                 let inventory = json!({"disks": disks});
                 let target = if keeps_root {
-                    Target::RootVolume
+                    Target::Only(OnlyDisk::RootVolume)
                 } else {
                     Target::Usual
                 };
-                json!({"name": named(&node, target, &inventory).unwrap()["name"]})
+                json!({"name": named(&node, target, &inventory).unwrap()})
             });
             inputs.push(json!({"disks": disks, "creates_raid": creates_raid, "node": {
                 "uuid": NODE, "instance_info": {"root_device": hints}, "properties": {}, "target_raid_config": config,
@@ -385,7 +389,7 @@ fn a_reinstallation_writes_the_same_disk_under_another_name_or_none() {
     for (before, hints, at, shift) in cases((disks(), hints(), 0..4_usize, 0..4_usize)) {
         let (mut node, at) = (node(), at % before.len());
         let name = before[at]["name"].as_str().unwrap();
-        let system = SystemDisk::named(&json!({"disks": before}), name);
+        let system = DiskInventory::of_list(&json!(before)).as_system_disk(name);
         node.disks = Some(Arc::new(DiskRecord {
             system,
             ..DiskRecord::default()
@@ -396,9 +400,9 @@ fn a_reinstallation_writes_the_same_disk_under_another_name_or_none() {
         }
         let inventory = json!({"disks": after});
         let is_identified = after[at]["serial"].is_string() || after[at]["wwn"].is_string();
-        match named(&node, Target::SystemDisk, &inventory) {
+        match named(&node, Target::Only(OnlyDisk::System), &inventory) {
             Ok(disk) => inputs.push(json!({"disks": after, "node": {
-                "uuid": NODE, "instance_info": {"root_device": {"name": disk["name"]}},
+                "uuid": NODE, "instance_info": {"root_device": {"name": disk}},
                 "properties": {"root_device": hints}, "target_raid_config": {"logical_disks": []},
             }})),
             Err(cause) => {
