@@ -107,9 +107,17 @@ class Ironic:
 
     def spawn(self, name: str, *command: str | pathlib.Path) -> None:
         """Gives it a process group of its own, because Ironic's services have child processes."""
+        # A CA bundle from the environment would replace the simulator's.
+        env = {key: value for key, value in os.environ.items() if not key.endswith("_CA_BUNDLE")}
         with (self.directory / f"{name}.log").open("wb") as log:
             self.processes[name] = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.directory, start_new_session=True
+                command,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                cwd=self.directory,
+                env=env,
+                start_new_session=True,
             )
 
     def kill(self, name: str) -> None:
