@@ -5,6 +5,7 @@ import functools
 import re
 import traceback
 from collections.abc import Callable, Iterable
+from typing import NamedTuple
 
 from figures import Figure, table
 
@@ -15,6 +16,14 @@ Measure = Callable[[str, argparse.Namespace], Iterable[Figure]]
 
 class Wrong(Exception):
     """baton did something wrong, such as losing a write. That fails a suite, whichever program did it."""
+
+
+class Run(NamedTuple):
+    """Gives figures for the column `label`. Several runs can fill one column."""
+
+    label: str
+    measure: Callable[[], Iterable[Figure]]
+    is_required: bool = True
 
 
 def arguments(description: str | None, can_repeat: bool = True) -> argparse.ArgumentParser:
@@ -61,16 +70,24 @@ def collect(label: str, measure: Callable[[], Iterable[Figure]], is_required: bo
     return figures, True
 
 
-def compare(options: argparse.Namespace, measure: Measure, others: dict[str, list[Figure]] | None = None) -> int:
-    """Returns the exit status. `others` are further columns, which `measure` may fill."""
+def tabulate(runs: list[Run], repeat: int, others: dict[str, list[Figure]] | None = None) -> int:
+    """Returns the exit status. `others` are further columns, which the runs may fill."""
     columns: dict[str, list[Figure]] = {}
     status = 0
     # By turns, so that a slow minute of this machine does not affect only one program.
-    for _ in range(options.repeat):
-        for number, (label, program) in enumerate(labelled(options.programs).items()):
-            figures, passed = collect(label, functools.partial(measure, program, options), number == 0)
-            columns.setdefault(label, []).extend(figures)
-            status |= not passed
+    for run in runs * repeat:
+        figures, passed = collect(*run)
+        columns.setdefault(run.label, []).extend(figures)
+        status |= not passed
     print()
     table(columns | (others or {}))
     return status
+
+
+def compare(options: argparse.Namespace, measure: Measure, others: dict[str, list[Figure]] | None = None) -> int:
+    """Like `tabulate`, with one run for each program."""
+    runs = [
+        Run(label, functools.partial(measure, program, options), is_required=number == 0)
+        for number, (label, program) in enumerate(labelled(options.programs).items())
+    ]
+    return tabulate(runs, options.repeat, others)
