@@ -1,10 +1,9 @@
-"""The time from `baton deploy` with a new image until all machines are ready for a login, beside Ironic for the rack.
+"""The time until all machines of a rack are ready for a login, in each job, for baton, Ironic and the physical limit.
 
-docs/develop/bench.md says which parts are measured and which are modelled.
+docs/reference/measurements.md says which parts are measured and which are modelled.
 """
 
 import argparse
-import asyncio
 import concurrent.futures
 import contextlib
 import functools
@@ -16,31 +15,43 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from typing import Any
 from unittest import mock
 
-import install_files as files
 import install_machines as model
+import tomllib
 from endpoint import Endpoint
 from farm import Farm
 from figures import Figure
+from install_files import KEY, Files, prepared, serving
 from ironic_site import CONNECTIONS, FIRST_PORT, Ironic, require_installation
-from suite import Wrong, arguments, collect, compare
+from suite import Run, Wrong, arguments, labelled, tabulate
 
 from cluster import Cluster, until
 
 CONDUCTORS = 3
-# The machines with which `baton deploy` begins. Versions before 0.7.0 never take more at once.
-WAVE = 50
 # Personalities of the simulator. The machines of one model have consecutive numbers, as in racks.
 MODELS = ("generic", "idrac", "ilo", "supermicro")
-# A cleaning without steps takes one boot of the ramdisk.
-CLEANING_S_MAX = 900
+PROTOCOLS = {"ipmi": "IPMI", "redfish": "Redfish"}
+# The headings of the columns. `{}` is the version of baton.
+SITES = {"command": "{} deploy", "api": "{} API", "ironic": "Ironic", "best": "best Ironic"}
+IRONIC_SITES = {"ironic", "best"}
+# How much faster the machines are between two jobs, when nothing is measured.
+PREPARATION_SPEED = 10
+# The pause before a job. The faster heartbeats of the preparation have ended then, and so have IPMI's pauses.
+REST_S = 20
+# How often the client of the API reads the nodes, and repeats a request for a locked node.
+POLL_S = 1
+LOCKED_S_MAX = 120
+# For this long after a heartbeat, Ironic takes a running system for the agent, and a rebuild fails (`agent_is_alive`).
+FAST_TRACK_TIMEOUT_S = 300
 
-# Ironic's defaults, with iPXE and without Neutron. Each conductor has its own web server, and so its own link.
+# Ironic's defaults, with `fast_track`, iPXE and without Neutron. A cleaning has the same steps as after `baton setup`.
+# Each conductor has its own web server, and so its own link.
 IRONIC = """
 [DEFAULT]
-enabled_hardware_types = fake-hardware,ipmi
+enabled_hardware_types = fake-hardware,ipmi,redfish
 enabled_bios_interfaces = no-bios
 enabled_boot_interfaces = fake,ipxe
 enabled_deploy_interfaces = fake,direct
@@ -52,11 +63,12 @@ deploy_logs_local_path = {directory}/logs
 [service_catalog]
 endpoint_override = http://127.0.0.1:{api_port}
 [conductor]
-automated_clean = {fast_track}
-deploy_kernel = {origin}/kernel
-deploy_ramdisk = {origin}/ramdisk
+automated_clean = true
+deploy_kernel = {boot_files}/kernel
+deploy_ramdisk = {boot_files}/ramdisk
 [deploy]
-fast_track = {fast_track}
+fast_track = true
+erase_devices_priority = 0
 http_root = {directory}/http
 http_url = {http_url}
 [pxe]
@@ -66,197 +78,369 @@ images_path = {directory}/{number}/images
 instance_master_path = {directory}/{number}/masters
 """
 
-Deploy = Callable[[], object]
+# The options that shorten an installation, chosen from Ironic's source. They switch off no check.
+IRONIC_BEST = """
+[DEFAULT]
+# With `image_download_source`: each conductor caches the qcow2 file, and serves it unconverted on its own link.
+force_raw_images = false
+[agent]
+image_download_source = local
+command_wait_interval = 1
+post_deploy_get_power_state_retry_interval = 1
+[api]
+# Ironic drops a heartbeat for a locked node, and waits for the next one.
+ramdisk_heartbeat_timeout = 30
+[conductor]
+max_concurrent_deploy = 1250
+max_concurrent_clean = 1250
+# Power sync locks nodes, and hashes a password for each Redfish BMC.
+sync_power_state_interval = 300
+[ipmi]
+min_command_interval = 1
+"""
 
 
-def limit_minutes(count: int, runs_agent: bool) -> float:
-    """All machines at once, all links in use, and only the data is written."""
-    each_s = count / CONDUCTORS / model.LINK_BYTES_PER_S
-    image_s = each_s * (files.DIRECTORY / files.IMAGE).stat().st_size
-    image_s = max(image_s, files.DATA_BYTES / model.DISK_BYTES_PER_S)
-    agent_s = model.SELF_TEST_S + each_s * sum(files.BOOT_FILES.values()) + model.AGENT_START_S
-    system_s = model.BOOT_LOADER_S + model.SELF_TEST_S + model.SYSTEM_START_S
-    return ((0 if runs_agent else agent_s) + image_s + system_s) / 60
+@dataclass(frozen=True)
+class Job:
+    row: str
+    # The option of `baton deploy`, if the machines run a system.
+    option: str | None = None
+    is_off: bool = False
+    is_image_known: bool = False
+
+    @property
+    def boots_ramdisk(self) -> bool:
+        return self.is_off or self.option is not None
 
 
-def for_each(count: int, work: Callable[[int], object]) -> None:
-    with concurrent.futures.ThreadPoolExecutor(CONNECTIONS) as threads:
-        list(threads.map(work, range(count)))
+JOBS = {
+    "agent": Job("agent runs"),
+    "known": Job("agent runs, known image", is_image_known=True),
+    "overwrite": Job("--overwrite", option="--overwrite"),
+    "rebuild": Job("--keep-data, rebuild", option="--keep-data"),
+    "off": Job("machine is off", is_off=True),
+}
 
 
-def enroll(api: Endpoint, farm: Farm, number: int) -> None:
-    path = f"/v1/nodes/m{number}"
-    node: dict[str, Any] = {"name": f"m{number}", "driver": "ipmi", "boot_interface": "ipxe"}
-    node["driver_info"] = farm.driver_info(farm.control.must("GET", f"/v1/machines/{number}"))
-    port = {"node_uuid": api.must("POST", "/v1/nodes", node)["uuid"]}
-    api.must("POST", "/v1/ports", port | {"address": f"02:5a:00:{number >> 8:02x}:{number & 255:02x}:01"})
-    api.must("PUT", f"{path}/states/provision", {"target": "manage"})
-    await_state(api, "manageable", number)
-    api.must("PUT", f"{path}/states/provision", {"target": "provide"})
+@dataclass(frozen=True)
+class Step:
+    """A request for a node, and the value of a field that shows its end. Without a field, the response does."""
+
+    method: str
+    path: str
+    body: object
+    field: str = ""
+    value: str = ""
 
 
-def await_state(api: Endpoint, state: str, number: int) -> None:
-    def has_reached() -> bool:
-        found = api.must("GET", f"/v1/nodes/m{number}?fields=provision_state,reservation")
-        return (found["provision_state"], found["reservation"]) == (state, None)
-
-    until(f"m{number} is {state}", has_reached, CLEANING_S_MAX, every=0.2)
+def provision(target: str, state: str, **more: object) -> Step:
+    return Step("PUT", "/states/provision", {"target": target, **more}, "provision_state", state)
 
 
-def provide_all(api: Endpoint, farm: Farm) -> None:
-    for_each(farm.count, functools.partial(enroll, api, farm))
-    for_each(farm.count, functools.partial(await_state, api, "available"))
+RELEASE = provision("deleted", "available")
+POWER_OFF = Step("PUT", "/states/power", {"target": "power off"}, "power_state", "power off")
+
+
+def deployment(job: Job, url: str, sha256: str) -> list[Step]:
+    """What `baton deploy` does, with Ironic's API."""
+    is_rebuild = job.option == "--keep-data"
+    patch = [{"op": "add", "path": "/instance_info", "value": {"image_source": url, "image_checksum": sha256}}]
+    drive = {"meta_data": {"public_keys": {"0": KEY}}}
+    return [
+        *([RELEASE] if job.option == "--overwrite" else []),
+        Step("PATCH", "", patch),
+        provision("rebuild" if is_rebuild else "active", "active", configdrive=drive),
+    ]
+
+
+@dataclass
+class Rack:
+    """The machines, with the API and the origin of their site. `command` begins each `baton deploy`, if it is used."""
+
+    options: argparse.Namespace
+    machines: model.Machines
+    farm: Farm
+    origin: str
+    api: Endpoint
+    command: list[str] | None
+
+    def wait(self, what: str, has_ended: Callable[[], bool]) -> None:
+        end = time.monotonic() + self.options.minutes * 60
+        while not has_ended():
+            if self.machines.errors:
+                raise Wrong(f"a machine has failed: {self.machines.errors[0]!r}")
+            if time.monotonic() > end:
+                raise Wrong(f"{what} took more than {self.options.minutes} minutes")
+            time.sleep(POLL_S)
+
+    def enroll(self, number: int, protocol: str) -> None:
+        node: dict[str, Any] = {"name": f"m{number}", "driver": protocol, "boot_interface": "ipxe"}
+        node["driver_info"] = self.farm.driver_info(self.farm.control.must("GET", f"/v1/machines/{number}"))
+        port = {"node_uuid": self.api.must("POST", "/v1/nodes", node)["uuid"]}
+        self.api.must("POST", "/v1/ports", port | {"address": f"02:5a:00:{number >> 8:02x}:{number & 255:02x}:01"})
+
+    def send(self, name: str, step: Step) -> None:
+        def is_accepted() -> bool:
+            self.api.must(step.method, f"/v1/nodes/{name}{step.path}", step.body)
+            return True
+
+        until(f"the request for {name}", is_accepted, LOCKED_S_MAX, every=POLL_S)
+
+    def nodes(self) -> Iterator[dict[str, Any]]:
+        path: str | None = "/v1/nodes?fields=uuid,name,provision_state,power_state,reservation,last_error"
+        while path:
+            page = self.api.must("GET", path)
+            yield from page["nodes"]
+            path = page.get("next") and page["next"][page["next"].index("/v1/") :]
+
+    def take(self, *steps: Step) -> None:
+        """Takes each node through the steps. No node waits for another."""
+        left = {f"m{number}": list(steps) for number in range(self.farm.count)}
+        sent: dict[str, concurrent.futures.Future[None]] = {}
+
+        def send_next(name: str) -> None:
+            while not (step := left[name][0]).field:
+                self.send(name, step)
+                del left[name][0]
+            self.send(name, step)
+
+        def advance() -> bool:
+            # The list must be newer than the response, or a rebuild would seem to have ended.
+            accepted = {name for name, request in sent.items() if request.done()}
+            for node in self.nodes():
+                name = node["name"]
+                if name not in accepted or not left[name]:
+                    continue
+                sent[name].result()
+                if node["provision_state"].endswith(("failed", "error")):
+                    raise Wrong(f"{name} is in `{node['provision_state']}`: {node['last_error']}")
+                if node[left[name][0].field] == left[name][0].value and not node["reservation"]:
+                    del left[name][0]
+                    if left[name]:
+                        sent[name] = threads.submit(send_next, name)
+            return not any(left.values())
+
+        threads = concurrent.futures.ThreadPoolExecutor(CONNECTIONS)
+        try:
+            sent |= {name: threads.submit(send_next, name) for name in left}
+            self.wait(f"reaching `{steps[-1].value}`", advance)
+        finally:
+            threads.shutdown(cancel_futures=True)
+
+    def run_command(self, command: list[str]) -> None:
+        with (
+            tempfile.TemporaryFile("w+") as output,
+            subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output) as process,
+        ):
+            try:
+                self.wait("`baton deploy`", lambda: process.poll() is not None)
+            finally:
+                process.kill()
+            if process.returncode:
+                output.seek(0)
+                raise Wrong(f"`baton deploy` has failed:\n{output.read()[-2000:]}")
+
+    def install(self, job: Job, image: str, sha256: str) -> float:
+        """Returns the minutes until the last system is ready for a login."""
+        count = self.farm.count
+        url = f"{self.origin}/{image}"
+        self.machines.begin_job()
+        began = time.monotonic()
+        if self.command:
+            self.run_command([*self.command, f"--image={url}", f"--checksum={sha256}", *filter(None, [job.option])])
+        else:
+            self.take(*deployment(job, url, sha256))
+        self.wait("the start of the systems", lambda: len(self.machines.logins) == count)
+        if self.machines.ramdisk_boots != count * job.boots_ramdisk:
+            raise Wrong(f"{job.row}: {count} machines have booted a ramdisk {self.machines.ramdisk_boots} times")
+        return (max(self.machines.logins.values()) - began) / 60
+
+
+def setup_settings(program: str, directory: pathlib.Path) -> dict[str, str]:
+    """The switches and limits that `baton setup` writes, as environment variables for the conductors of `baton dev`.
+
+    The rest of its file are paths, addresses and logins, which `baton dev` sets in its own way.
+    """
+    command = [program, "setup", f"--dir={directory}", "--address=127.0.0.1", "--no-agent"]
+    subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=True)
+    written = tomllib.loads((directory / "baton.toml").read_text())
+    # `baton dev` switches this default off.
+    written["conductor"].setdefault("automated_clean", True)
+    # `baton dev` has a simulated Nova, so each release would overwrite the disks. A new site has no projects.
+    written["conductor"]["erase_between_projects"] = False
+    return {
+        f"BATON__{section}__{name}".upper(): str(value).lower()
+        for section, values in written.items()
+        for name, value in values.items()
+        if isinstance(value, int) and name not in ("port", "require_login")
+    }
 
 
 @contextlib.contextmanager
-def baton_site(program: str, options: argparse.Namespace, origin: str, farm: Farm) -> Iterator[Deploy]:
-    settings = {
-        "BATON__CONDUCTOR__DEPLOY_KERNEL": f"{origin}/kernel",
-        "BATON__CONDUCTOR__DEPLOY_RAMDISK": f"{origin}/ramdisk",
-        # As `baton setup` writes it.
-        "BATON__CONDUCTOR__MAX_CONCURRENT_DEPLOY": "1250",
-        "BATON__CONDUCTOR__MAX_CONCURRENT_CLEAN": "1250",
-        "BATON__CONDUCTOR__AUTOMATED_CLEAN": str(options.fast_track).lower(),
-        "BATON__DEPLOY__FAST_TRACK": str(options.fast_track).lower(),
-    }
+def baton_site(
+    program: str, directory: pathlib.Path, boot_files: str, options: argparse.Namespace
+) -> Iterator[tuple[Endpoint, list[str]]]:
+    """The API, and the arguments that all runs of `baton deploy` have."""
+    settings = setup_settings(program, directory / "setup")
+    settings["BATON__CONDUCTOR__DEPLOY_KERNEL"] = f"{boot_files}/kernel"
+    settings["BATON__CONDUCTOR__DEPLOY_RAMDISK"] = f"{boot_files}/ramdisk"
     if options.stream:
         settings["BATON__DEFAULT__FORCE_RAW_IMAGES"] = "true"
     with contextlib.ExitStack() as stack:
         with mock.patch.dict(os.environ, settings):
-            cluster = stack.enter_context(Cluster(program, 0, 0, 60, options.port, CONDUCTORS))
-        first = cluster.conductors[0]
-        provide_all(first.api, farm)
-        key = pathlib.Path(cluster.data, "key.pub")
-        key.write_text(files.KEY)
+            first = stack.enter_context(Cluster(program, 0, 0, 60, options.port, CONDUCTORS)).conductors[0]
+        key = directory / "key.pub"
+        key.write_text(KEY)
         command = [program, "deploy", "m*", f"--admin=127.0.0.1:{first.admin.port}", "--wait", f"--ssh-key={key}"]
-        command += [f"--image={origin}/{files.IMAGE}", f"--checksum={options.sha256}"]
         command += [f"--at-once={options.at_once}"] if options.at_once else []
-
-        def deploy() -> None:
-            process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True)
-            stack.callback(process.kill)
-            printed = process.communicate()[0].splitlines()
-            print(*(line for line in printed if not line.startswith("m")), sep="\n")
-            if process.returncode > 0:
-                raise Wrong(f"`baton deploy` has failed: {printed[-3:]}")
-
-        yield deploy
+        yield first.api, command
 
 
 @contextlib.contextmanager
-def ironic_site(directory: pathlib.Path, options: argparse.Namespace, origin: str, farm: Farm) -> Iterator[Deploy]:
+def ironic_site(directory: pathlib.Path, boot_files: str, farm: Farm, tuning: str) -> Iterator[Endpoint]:
     ironic = Ironic(directory, farm, FIRST_PORT)
     with contextlib.ExitStack() as stack:
-        urls = [stack.enter_context(files.serving(directory / "http")) for _ in range(CONDUCTORS)]
+        urls = [stack.enter_context(serving(directory / "http")) for _ in range(CONDUCTORS)]
         stack.callback(ironic.stop)
-        values = {
-            "directory": directory,
-            "origin": origin,
-            "api_port": ironic.api.port,
-            "fast_track": options.fast_track,
-        }
-        ironic.start({}, [IRONIC.format(number=number, http_url=url, **values) for number, url in enumerate(urls)])
-        provide_all(ironic.api, farm)
-        info = {"image_source": f"{origin}/{files.IMAGE}", "image_checksum": options.sha256}
-
-        def begin(number: int) -> None:
-            ironic.api.must("PATCH", f"/v1/nodes/m{number}", [{"op": "add", "path": "/instance_info", "value": info}])
-            request = {"target": "active", "configdrive": {"meta_data": {"public_keys": {"0": files.KEY}}}}
-            ironic.api.must("PUT", f"/v1/nodes/m{number}/states/provision", request)
-
-        def has_ended() -> bool:
-            nodes = ironic.api.must("GET", "/v1/nodes?fields=provision_state,last_error")["nodes"]
-            if failed := [node["last_error"] for node in nodes if node["provision_state"] == "deploy failed"]:
-                raise Wrong(f"Ironic has failed: {failed[0]}")
-            return all(node["provision_state"] == "active" for node in nodes)
-
-        def deploy() -> None:
-            for_each(farm.count, begin)
-            until("Ironic's deployments", lambda: not ironic.processes or has_ended(), options.minutes * 60, every=5)
-
-        yield deploy
+        values = {"directory": directory, "boot_files": boot_files, "api_port": ironic.api.port}
+        configs = [IRONIC.format(number=number, http_url=url, **values) + tuning for number, url in enumerate(urls)]
+        ironic.start({}, configs)
+        yield ironic.api
 
 
-def last_login(logins: list[float], count: int) -> float:
-    """If the run was stopped early, continues at the pace of its later waves."""
-    if len(logins) == count:
-        return logins[-1]
-    whole = len(logins) // WAVE * WAVE
-    if whole <= WAVE:
-        raise Wrong(f"only {len(logins)} of {count} machines are installed")
-    print(f"stopped after {len(logins)} of {count} machines; the time for all is calculated from their pace")
-    return logins[WAVE - 1] + (logins[whole - 1] - logins[WAVE - 1]) * (count - WAVE) / (whole - WAVE)
-
-
-async def install(program: str | None, count: int, options: argparse.Namespace) -> list[Figure]:
-    """Installs `count` machines with a version of baton, or else with Ironic."""
-    async with contextlib.AsyncExitStack() as stack:
+@contextlib.contextmanager
+def new_rack(site: str, program: str, protocol: str, files: Files, options: argparse.Namespace) -> Iterator[Rack]:
+    """A site with machines that have no nodes yet."""
+    count = options.machines
+    is_baton = site not in IRONIC_SITES
+    with contextlib.ExitStack() as stack:
         directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="baton-install-")))
         (directory / "http").mkdir()
-        origin = stack.enter_context(files.serving(files.DIRECTORY))
         # All machines get their scripts from one server, as if its DHCP always responded first.
         script = f"http://127.0.0.1:{options.port + 3}/machine.ipxe?mac={{}}"
-        if not program:
-            script = stack.enter_context(files.serving(directory / "http")) + "/pxelinux.cfg/{}"
-        machines = model.Machines(script)
-        await stack.enter_async_context(machines.running(directory / "machine"))
+        if not is_baton:
+            script = stack.enter_context(serving(directory / "http")) + "/pxelinux.cfg/{}"
+        writing = model.Writing.of(files, options.flush_ms / 1000)
+        machines = model.Machines(script, block_devices=[model.DISK], writing=writing)
+        stack.enter_context(machines.running(directory / "machine"))
+        origin = stack.enter_context(machines.serving_origin(files.directory, options.origin_gbit))
+        # A site has its deploy agent already, so a slow origin does not apply to these files.
+        boot_files = stack.enter_context(serving(files.directory))
         guests = ["--power=off", f"--program={directory / 'machine'}"]
         guests += ["--personality=" + ",".join(MODELS[number * options.models // count] for number in range(count))]
-        farm = Farm(options.programs[0], options.port // 100, 0, count, str(directory), count, guests)
+        ipmi = count if protocol == "ipmi" else 0
+        farm = Farm(options.programs[0], options.port // 100, 0, count, str(directory), ipmi, guests)
         stack.callback(farm.stop)
-        site = baton_site(program, options, origin, farm) if program else ironic_site(directory, options, origin, farm)
-        deploy = await asyncio.to_thread(stack.enter_context, site)
-        began, command = time.monotonic(), asyncio.create_task(asyncio.to_thread(deploy))
-        while (len(machines.logins) < count or not command.done()) and time.monotonic() - began < options.minutes * 60:
-            if machines.errors:
-                raise Wrong(f"a machine has failed: {machines.errors[0]!r}")
-            if command.done():
-                command.result()
-            await asyncio.sleep(0.5)
-        if machines.ramdisk_boots > count:
-            raise Wrong(f"{machines.ramdisk_boots - count} machines have booted their ramdisk again")
-        logins = sorted(at - began for at in machines.logins.values())
-        minutes = last_login(logins, count) / 60
-        assert machines.agent_cost
-        return [
-            Figure(f"{count:,} machines", minutes, "min"),
-            Figure(
-                f"{count:,} machines, compared with the limit", minutes / limit_minutes(count, options.fast_track), ""
-            ),
-            Figure(f"{count:,} machines, CPU of the real agent", machines.agent_cost.result(), "s"),
-        ]
+        machines.simulator = f"http://127.0.0.1:{farm.control.port}"
+        command = None
+        if is_baton:
+            api, command = stack.enter_context(baton_site(program, directory, boot_files, options))
+        else:
+            api = stack.enter_context(ironic_site(directory, boot_files, farm, IRONIC_BEST if site == "best" else ""))
+        yield Rack(options, machines, farm, origin, api, command if site == "command" else None)
 
 
-def measure(program: str, options: argparse.Namespace) -> Iterator[Figure]:
-    for count in options.machines:
-        yield from asyncio.run(install(program, count, options))
+def row(protocol: str, job: Job) -> str:
+    return f"{PROTOCOLS[protocol]}, {job.row}"
+
+
+def measure(site: str, program: str, protocol: str, files: Files, options: argparse.Namespace) -> Iterator[Figure]:
+    """Runs the jobs in turn on one site."""
+    new_images = iter(files.images.items())
+    # What the machines run, or have run before their release.
+    image = None
+    with new_rack(site, program, protocol, files, options) as rack:
+        machines = rack.machines
+        machines.speed = max(options.shrink, PREPARATION_SPEED)
+        for number in range(options.machines):
+            rack.enroll(number, protocol)
+        rack.take(provision("manage", "manageable"), provision("provide", "available"))
+        for job in (JOBS[name] for name in options.jobs):
+            if not image and (job.option or job.is_image_known):
+                image = next(new_images)
+                rack.install(JOBS["agent"], *image)
+            if image and not job.option:
+                rack.take(RELEASE)
+            if job.option == "--keep-data" and site in IRONIC_SITES:
+                time.sleep(max(0, machines.last_heartbeat + FAST_TRACK_TIMEOUT_S + REST_S - time.monotonic()))
+            if job.is_off:
+                rack.take(POWER_OFF)
+            if not image or not job.is_image_known:
+                image = next(new_images)
+            machines.speed = options.shrink
+            time.sleep(REST_S / options.shrink)
+            minutes = rack.install(job, *image)
+            machines.speed = max(options.shrink, PREPARATION_SPEED)
+            assert machines.agent_cost
+            form = "a raw stream" if machines.is_streamed else "the qcow2 file"
+            print(f"the real agent has fetched {form} with {machines.agent_cost.result():.1f} s of CPU")
+            yield Figure(row(protocol, job), minutes, "min")
+
+
+def limit_s(job: Job, files: Files, options: argparse.Namespace) -> float:
+    """All machines at once, all links in use, no shutdown, and only the data is written."""
+    each_s = options.machines / CONDUCTORS / (model.LINK_GBIT * model.GBIT_BYTES_PER_S)
+    written_s = max(each_s * files.image_bytes, files.data_bytes / model.DISK_BYTES_PER_S)
+    if job.boots_ramdisk:
+        written_s += model.SELF_TEST_S + each_s * files.boot_bytes + model.AGENT_START_S
+    if job.option == "--overwrite":
+        written_s += model.ERASURE_S
+    if not job.is_image_known:
+        # The origin sends the image once, during all of the above.
+        written_s = max(written_s, files.image_bytes / (options.origin_gbit * model.GBIT_BYTES_PER_S))
+    return float(written_s + model.BOOT_LOADER_S + model.SELF_TEST_S + model.SYSTEM_START_S)
+
+
+def limits(files: Files, options: argparse.Namespace) -> Iterator[Figure]:
+    for protocol in options.protocols:
+        for job in (JOBS[name] for name in options.jobs):
+            yield Figure(row(protocol, job), limit_s(job, files, options) / options.shrink / 60, "min")
+
+
+def runs(files: Files, options: argparse.Namespace) -> Iterator[Run]:
+    """The limit comes first, so that the table compares each column with it."""
+    yield Run("limit", functools.partial(limits, files, options))
+    for protocol in options.protocols:
+        for site in options.sites:
+            for number, (version, program) in enumerate(labelled(options.programs).items()):
+                # Ironic runs once.
+                if number == 0 or site not in IRONIC_SITES:
+                    label = SITES[site].format(version if number else "baton")
+                    yield Run(label, functools.partial(measure, site, program, protocol, files, options), number == 0)
+
+
+def positive(text: str) -> float:
+    if not float(text) > 0:
+        raise argparse.ArgumentTypeError("must be more than 0")
+    return float(text)
 
 
 def main() -> int:
     parser = arguments(__doc__)
-    parser.add_argument("--machines", type=int, nargs="*", default=[40, 1000], help="the sizes for baton")
-    parser.add_argument("--ironic", type=int, default=40, metavar="MACHINES", help="the size for Ironic; 0 omits it")
-    parser.add_argument("--models", type=int, default=4, choices=range(1, 5), help="how many models the machines have")
-    parser.add_argument("--at-once", type=int, metavar="MACHINES", help="that option of `baton deploy`")
-    parser.add_argument("--fast-track", action="store_true", help="free machines run the agent, as on a new site")
-    parser.add_argument("--stream", action="store_true", help="set force_raw_images = true")
-    parser.add_argument("--minutes", type=int, default=25, help="stop a run then, and calculate the rest")
-    parser.add_argument("--port", type=int, default=7385, help="the first port of the conductors")
+    add = parser.add_argument
+    add("--jobs", nargs="+", choices=JOBS, default=list(JOBS), help="the rows; default: all")
+    add("--protocols", nargs="+", choices=PROTOCOLS, default=list(PROTOCOLS), help="of the BMCs; default: both")
+    add("--sites", nargs="+", choices=SITES, default=list(SITES), help="the columns; default: all")
+    add("--machines", type=int, default=40, help="how many machines a site has")
+    add("--models", type=int, default=4, choices=range(1, 5), help="how many models the machines have")
+    add("--origin-gbit", type=positive, default=model.LINK_GBIT, metavar="GBIT", help="the link of the images' server")
+    add("--flush-ms", type=float, default=model.FLUSH_MS, metavar="MS", help="the time of each flush of a disk")
+    add("--at-once", type=int, metavar="MACHINES", help="that option of `baton deploy`")
+    add("--stream", action="store_true", help="set baton's force_raw_images = true")
+    shrink = "divide the modelled times and the files by N, to try the suite; the figures then mean nothing"
+    add("--shrink", type=int, default=1, choices=range(1, 101), metavar="N", help=shrink)
+    add("--minutes", type=int, default=40, help="fail a job that takes longer")
+    add("--port", type=int, default=7385, help="the first port of the conductors")
     options = parser.parse_args()
-    if options.ironic:
+    if IRONIC_SITES.intersection(options.sites):
         require_installation()
     # Ironic's processes get no signal from the terminal, so this process must end them.
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
-    options.sha256 = files.prepare()
-    for count in options.machines:
-        print(f"the limit for {count:,} machines: {limit_minutes(count, options.fast_track):.1f} min")
-    others, passed = {}, True
-    if options.ironic:
-        others["Ironic 39"], passed = collect(
-            "Ironic 39", lambda: asyncio.run(install(None, options.ironic, options)), is_required=True
-        )
-    return compare(options, measure, others) or not passed
+    # One more image than jobs, because a reinstallation needs a system before it.
+    with prepared(len(options.jobs) + 1, options.shrink) as files:
+        print(f"qemu-img unpacks the image with {files.unpacking_s:.1f} s of CPU")
+        return tabulate(list(runs(files, options)), options.repeat)
 
 
 if __name__ == "__main__":

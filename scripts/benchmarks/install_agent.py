@@ -1,4 +1,4 @@
-"""Fetches the `image_info` on standard input with ironic-python-agent's code, and prints the CPU seconds.
+"""Fetches each `image_info` on standard input with ironic-python-agent's code, and prints the CPU seconds.
 
 It runs in the Python of `scripts/setup`. It writes to no disk: a raw image goes to /dev/null, and a qcow2 image to a
 temporary file, as in the ramdisk. A wrong checksum ends it with an error.
@@ -9,6 +9,7 @@ import pathlib
 import sys
 import tempfile
 import time
+from typing import Any
 from unittest import mock
 
 from ironic_python_agent import config
@@ -19,23 +20,25 @@ from ironic_python_agent import disk_utils  # noqa: E402
 from ironic_python_agent.extensions import standby  # noqa: E402
 
 
-def main() -> None:
-    standby.CONF([])
-    disk_utils.fix_gpt_partition = disk_utils.block_uuid = mock.Mock()
-    line = sys.stdin.readline()
-    if not line:
-        return
-    info, began = json.loads(line), time.process_time()
+def fetch(info: dict[str, Any]) -> None:
     if info.get("stream_raw_images") and info.get("disk_format") == "raw":
         extension = standby.StandbyExtension()
         extension.partition_uuids = {}
         extension._stream_raw_image_onto_device(info, "/dev/null")
     else:
-        with tempfile.TemporaryDirectory() as memory:
-            tempfile.tempdir = memory
+        with tempfile.TemporaryDirectory() as memory, mock.patch.object(tempfile, "tempdir", memory):
             standby._download_image(info)
             assert any(pathlib.Path(memory).iterdir())
-    print(time.process_time() - began)
+
+
+def main() -> None:
+    standby.CONF([])
+    disk_utils.fix_gpt_partition = mock.Mock()
+    disk_utils.block_uuid = mock.Mock()
+    for line in sys.stdin:
+        began = time.process_time()
+        fetch(json.loads(line))
+        print(time.process_time() - began, flush=True)
 
 
 if __name__ == "__main__":

@@ -10,33 +10,50 @@ Two cores cannot move the bytes of a fleet. So a machine sends each real request
 import asyncio
 import base64
 import collections
+import concurrent.futures
 import contextlib
+import functools
 import gzip
 import heapq
 import json
+import os
 import pathlib
 import random
 import re
 import socket
+import threading
 import time
 import urllib.parse
-from collections.abc import AsyncIterator, Coroutine
+from collections.abc import AsyncIterator, Coroutine, Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
-from install_files import DISK_BYTES, MIB
+from install_files import MIB, Files, Handler, serving
 from ironic_site import BIN
 
 # Assumed seconds: the self-test; from the loaded ramdisk to the agent; the boot entry; the system's start.
 SELF_TEST_S, AGENT_START_S, BOOT_LOADER_S, SYSTEM_START_S = 150, 40, 20, 30
+# Assumed seconds: an orderly shutdown of the system, and the removal of the partition tables.
+SHUTDOWN_S = 10
+ERASURE_S = 10
 DISK_BYTES_PER_S = 500e6
-# TCP's share of 10 Gbit/s, for each conductor and each web server.
-LINK_BYTES_PER_S = 10e9 / 8 * 0.94
+# Assumed for an SSD. A hard disk needs at least one rotation, which is 8 ms.
+FLUSH_MS = 1.0
+# The agent runs `qemu-img convert -S 0 -t directsync` (`standby.py`), which flushes after each buffer of this size.
+FLUSH_EVERY_BYTES = 2 * MIB
+# TCP's share of 1 Gbit/s.
+GBIT_BYTES_PER_S = 1e9 / 8 * 0.94
+# The link of each conductor and each web server.
+LINK_GBIT = 10
+TICK_S = 0.02
+# Marks a request to the origin for which the machine itself waits for the link.
+UNPACED = "?unpaced"
 # What a machine really reads of a transfer, and how often. It lets the server see that the transfer advances.
 SAMPLE_BYTES, SAMPLE_EVERY_S = 9 * MIB, 20
 # The real agent looks this often whether a heartbeat is due, and a finished command makes one due (`agent.py`).
 HEARTBEAT_MIN_S = 5
-HEARTBEAT_S = (90, 180)
+# The pause between two heartbeats, as a share of the conductor's `heartbeat_timeout` (`agent.py`).
+HEARTBEAT_JITTER = (0.3, 0.6)
 REDIRECTS_MAX = 5
 
 PROGRAM = """#!/usr/bin/env bash
@@ -46,18 +63,25 @@ read -r <&3
 """
 
 WRITE_IMAGE = {"interface": "deploy", "step": "write_image", "priority": 0, "reboot_requested": False}
+# With the priorities of the real agent (`hardware.py`).
+CLEAN_STEPS = [
+    {"interface": "deploy", "step": step, "priority": priority, "reboot_requested": False}
+    for step, priority in (("erase_devices", 10), ("erase_devices_metadata", 99))
+]
 RESULTS: dict[str, Any] = {
     "get_deploy_steps": {
         "deploy_steps": {"GenericHardwareManager": [WRITE_IMAGE]},
         "hardware_manager_version": {"generic_hardware_manager": "1.2"},
     },
     "get_clean_steps": {
-        "clean_steps": {"GenericHardwareManager": []},
+        "clean_steps": {"GenericHardwareManager": CLEAN_STEPS},
         "hardware_manager_version": {"generic_hardware_manager": "1.2"},
     },
     "get_partition_uuids": {"root uuid": "0x2ea4bdf1"},
-    "get_hardware_info": {"interfaces": [], "disks": [], "memory": {"total": 64 << 30, "physical_mb": 64 << 10}},
 }
+# Assumed hardware. baton chooses the form of the image by the memory, and reinstalls no machine without a disk.
+MEMORY = {"total": 64 << 30, "physical_mb": 64 << 10}
+DISK = {"name": "/dev/sda", "model": "SSD", "serial": "1", "size": 480 * 10**9, "rotational": False}
 
 Work = Coroutine[Any, Any, object]
 
@@ -65,14 +89,17 @@ Work = Coroutine[Any, Any, object]
 class Link:
     """The network link of a server, which its transfers share equally."""
 
-    def __init__(self) -> None:
+    def __init__(self, gbit: float = LINK_GBIT) -> None:
+        self.bytes_per_s = gbit * GBIT_BYTES_PER_S
         # The bytes that a transfer would have got by now, had it run from the start.
         self.served = 0.0
         self.ends: list[tuple[float, int, asyncio.Future[None]]] = []
         self.transfers = 0
+        # The transfers that really move their bytes.
+        self.real: set[object] = set()
 
     def advance(self, seconds: float) -> None:
-        self.served += seconds * LINK_BYTES_PER_S / max(1, len(self.ends))
+        self.served += seconds * self.bytes_per_s / max(1, len(self.ends) + len(self.real))
         while self.ends and self.ends[0][0] <= self.served:
             heapq.heappop(self.ends)[2].set_result(None)
 
@@ -81,6 +108,46 @@ class Link:
         done = asyncio.get_running_loop().create_future()
         heapq.heappush(self.ends, (self.served + size, self.transfers, done))
         return done
+
+
+class Origin(Handler):
+    """Sends a file to a conductor at the pace of the link, which it shares with the machines."""
+
+    def __init__(self, link: Link, *args: Any, **kwargs: Any) -> None:
+        self.link = link
+        super().__init__(*args, **kwargs)
+
+    def send_file(self, source: Any) -> None:
+        if self.path.endswith(UNPACED):
+            super().send_file(source)
+            return
+        size = os.fstat(source.fileno()).st_size
+        start = self.link.served
+        sent = 0
+        self.link.real.add(self)
+        try:
+            while sent < size:
+                time.sleep(TICK_S)
+                if due := int(self.link.served - start) - sent:
+                    sent += self.connection.sendfile(source, sent, due)
+        finally:
+            self.link.real.remove(self)
+
+
+@dataclass(frozen=True)
+class Writing:
+    """The seconds in which a machine writes an image."""
+
+    stream_s: float = 0
+    qcow2_s: float = 0
+
+    @classmethod
+    def of(cls, files: Files, flush_s: float) -> "Writing":
+        disk_s = files.disk_bytes / DISK_BYTES_PER_S
+        # Assumed: `qemu-img` unpacks the data on one core while it writes them, and the zeros need no CPU.
+        unpacking_s = max(0, files.unpacking_s - files.data_bytes / DISK_BYTES_PER_S)
+        flushes = files.disk_bytes / FLUSH_EVERY_BYTES
+        return cls(stream_s=disk_s + flush_s, qcow2_s=disk_s + unpacking_s + flushes * flush_s)
 
 
 @dataclass
@@ -136,14 +203,36 @@ class Machines:
     """`script` is the URL of a machine's iPXE script, with `{}` for its MAC address."""
 
     script: str
+    # The URL of the simulator's control endpoint.
+    simulator: str = ""
+    # The disks in each machine's inventory.
+    block_devices: list[dict[str, Any]] = field(default_factory=list)
+    writing: Writing = field(default_factory=Writing)
+    # How many times faster than real ones the machines and the links are.
+    speed: float = 1
+    # The host and port of `serving_origin`.
+    origin: str = ""
     # When the system of each machine was ready for a login.
     logins: dict[int, float] = field(default_factory=dict)
     ramdisk_boots: int = 0
+    last_heartbeat: float = 0
     errors: list[BaseException] = field(default_factory=list)
     links: collections.defaultdict[str, Link] = field(default_factory=lambda: collections.defaultdict(Link))
     # The config drive of each machine that has the image.
     disks: dict[int, bytes] = field(default_factory=dict)
     agent_cost: asyncio.Task[float] | None = None
+    # Whether the last image came as a raw stream.
+    is_streamed: bool = False
+
+    def begin_job(self) -> None:
+        """Forgets the last installation, so that a machine fails if it boots that system again."""
+        self.logins.clear()
+        self.disks.clear()
+        self.ramdisk_boots = 0
+        self.agent_cost = None
+
+    async def spend(self, seconds: float) -> None:
+        await asyncio.sleep(seconds / self.speed)
 
     async def listen(self, program: pathlib.Path) -> asyncio.Server:
         """Writes the `program` for the simulator, and plays the machines that it starts."""
@@ -152,29 +241,45 @@ class Machines:
         program.chmod(0o755)
         return server
 
-    @contextlib.asynccontextmanager
-    async def running(self, program: pathlib.Path) -> AsyncIterator[None]:
-        """Like `listen`, with the real agent's code and the links."""
+    @contextlib.contextmanager
+    def serving_origin(self, directory: pathlib.Path, gbit: float) -> Iterator[str]:
+        """The web server of the images, and its URL."""
+        link = Link(gbit)
+        with serving(directory, functools.partial(Origin, link)) as url:
+            self.origin = urllib.parse.urlsplit(url).netloc
+            self.links[self.origin] = link
+            yield url
+
+    @contextlib.contextmanager
+    def running(self, program: pathlib.Path) -> Iterator[None]:
+        """Like `listen`, in a thread of its own, and with the real agent's code and the links."""
+        listens = threading.Event()
+        ends = threading.Event()
+        with concurrent.futures.ThreadPoolExecutor() as threads:
+            playing = threads.submit(asyncio.run, self.play(program, listens, ends))
+            playing.add_done_callback(lambda _: listens.set())
+            try:
+                listens.wait()
+                if playing.done():
+                    playing.result()
+                yield
+            finally:
+                ends.set()
+
+    async def play(self, program: pathlib.Path, listens: threading.Event, ends: threading.Event) -> None:
         pipe = asyncio.subprocess.PIPE
         command = [BIN / "python", "-Wignore", pathlib.Path(__file__).with_name("install_agent.py")]
-        self.real_agent = await asyncio.create_subprocess_exec(*map(str, command), stdin=pipe, stdout=pipe)
-        server = await self.listen(program)
-        clock = asyncio.create_task(self.advance_links())
-        try:
-            yield
-        finally:
-            clock.cancel()
-            server.close()
-            if self.real_agent.returncode is None:
-                self.real_agent.kill()
-            await self.real_agent.wait()
-
-    async def advance_links(self) -> None:
-        while True:
-            before = time.monotonic()
-            await asyncio.sleep(0.02)
-            for link in self.links.values():
-                link.advance(time.monotonic() - before)
+        with contextlib.closing(await self.listen(program)):
+            self.real_agent = await asyncio.create_subprocess_exec(*map(str, command), stdin=pipe, stdout=pipe)
+            listens.set()
+            while not ends.is_set():
+                before = time.monotonic()
+                await asyncio.sleep(TICK_S)
+                for link in list(self.links.values()):
+                    link.advance((time.monotonic() - before) * self.speed)
+        if self.real_agent.returncode is None:
+            self.real_agent.kill()
+        await self.real_agent.wait()
 
     async def power_on(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """The machine is off when either side closes the connection."""
@@ -188,11 +293,21 @@ class Machines:
             software.cancel()
             power_off.cancel()
 
+    async def has_shut_down(self, number: int) -> bool:
+        """Whether the machine was asked for an orderly shutdown between its last boot and this one."""
+        journal = json.loads(await fetch(f"{self.simulator}/v1/machines/{number}/journal"))
+        entries = journal["entries"]
+        boots = [0, *(place for place, entry in enumerate(entries) if entry.get("edge") in ("on", "reset"))]
+        return any("soft" in entry.get("command", "") for entry in entries[boots[-2] : boots[-1]])
+
     async def boot(self, number: int, mac: str, source: str) -> None:
-        await asyncio.sleep(SELF_TEST_S)
+        # The simulator switches a machine off at once, so the time of a shutdown is added to the next boot.
+        if source != "disk" and await self.has_shut_down(number):
+            await self.spend(SHUTDOWN_S)
+        await self.spend(SELF_TEST_S)
         if source == "disk":
             drive = self.disks[number]
-            await asyncio.sleep(SYSTEM_START_S)
+            await self.spend(SYSTEM_START_S)
             self.logins.setdefault(number, time.monotonic())
             if report := re.search(rb"http://[\w.:]+/started/[\w/-]+", drive):
                 await fetch(f"{report[0].decode()}?addresses=198.18.{number >> 8}.{number & 255},")
@@ -203,7 +318,7 @@ class Machines:
         for command in ("kernel", "initrd"):
             file = re.findall(rf"^{command} (?:--\S+ \S+ )*(\S+)", script, re.MULTILINE)[0]
             await self.download(urllib.parse.urljoin(url, file))
-        await asyncio.sleep(AGENT_START_S)
+        await self.spend(AGENT_START_S)
         await Agent(self, number).run(re.findall(r"ipa-api-url=(\S+)", script)[0], mac)
 
     async def download(self, url: str) -> None:
@@ -221,24 +336,33 @@ class Machines:
                     left -= len(piece)
 
     async def run_real_agent(self, info: object) -> float:
-        printed, _ = await self.real_agent.communicate(json.dumps(info).encode() + b"\n")
-        if self.real_agent.returncode:
+        assert self.real_agent.stdin and self.real_agent.stdout
+        self.real_agent.stdin.write(json.dumps(info).encode() + b"\n")
+        printed = await self.real_agent.stdout.readline()
+        if not printed:
             raise RuntimeError("the real agent's code has refused the image")
-        return float(printed.split()[-1])
+        return float(printed)
 
     async def write_image(self, info: dict[str, Any]) -> None:
         """The first machine runs the real agent's code. The others take as long as that code has needed a CPU."""
-        began, writing_s = time.monotonic(), DISK_BYTES / DISK_BYTES_PER_S
-        self.agent_cost = self.agent_cost or asyncio.create_task(self.run_real_agent(info))
-        await self.download(info["urls"][0])
-        await asyncio.sleep(began + await asyncio.shield(self.agent_cost) - time.monotonic())
+        url = info["urls"][0]
+        if urllib.parse.urlsplit(url).netloc == self.origin:
+            url += UNPACED
+        began = time.monotonic()
+        self.agent_cost = self.agent_cost or asyncio.create_task(self.run_real_agent(info | {"urls": [url]}))
+        await self.download(url)
+        busy_s = await asyncio.shield(self.agent_cost)
         # A raw image is written while it arrives, and a qcow2 image afterwards.
-        is_streamed = info.get("stream_raw_images") and info.get("disk_format") == "raw"
-        await asyncio.sleep(began + writing_s - time.monotonic() if is_streamed else writing_s)
+        self.is_streamed = bool(info.get("stream_raw_images")) and info.get("disk_format") == "raw"
+        if self.is_streamed:
+            busy_s = max(busy_s, self.writing.stream_s)
+        await asyncio.sleep(began + busy_s / self.speed - time.monotonic())
+        if not self.is_streamed:
+            await self.spend(self.writing.qcow2_s)
 
 
 class Agent:
-    """The API and the heartbeats of ironic-python-agent 13, as far as a deployment needs them."""
+    """The API and the heartbeats of ironic-python-agent 13, as far as deployments and cleanings need them."""
 
     heartbeat_min_s: float = HEARTBEAT_MIN_S
 
@@ -260,6 +384,7 @@ class Agent:
     async def run(self, api: str, mac: str, token: str | None = None) -> None:
         """A boot medium can bring the `token`."""
         found = await self.look_up(api, mac)
+        self.heartbeat_timeout_s: float = found["config"]["heartbeat_timeout"]
         with contextlib.closing(await asyncio.start_server(self.serve, "127.0.0.1")) as server:
             heartbeat = {
                 "callback_url": f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}",
@@ -275,8 +400,10 @@ class Agent:
     async def send_heartbeats(self, url: str, heartbeat: object) -> None:
         while True:
             if time.monotonic() >= self.heartbeat_due:
-                self.heartbeat_due = time.monotonic() + random.uniform(*HEARTBEAT_S)
+                pause_s = self.heartbeat_timeout_s * random.uniform(*HEARTBEAT_JITTER)
+                self.heartbeat_due = time.monotonic() + pause_s / self.machines.speed
                 async with request("POST", url, heartbeat) as response:
+                    self.machines.last_heartbeat = time.monotonic()
                     if response.status != 202:
                         self.heartbeat_due = 0
             await asyncio.sleep(self.heartbeat_min_s)
@@ -300,6 +427,8 @@ class Agent:
         command = {"id": str(len(self.commands)), "command_name": name, "command_status": "SUCCEEDED"}
         command |= {"command_error": None, "command_result": RESULTS.get(name)}
         self.commands.append(command)
+        if name == "get_hardware_info":
+            command["command_result"] = {"interfaces": [], "disks": self.machines.block_devices, "memory": MEMORY}
         if name == "power_off":
             asyncio.get_running_loop().call_later(0.1, self.powers_off.set)
         work = self.work(name, sent["params"])
@@ -312,11 +441,19 @@ class Agent:
         """Returns None for a command that has its result at once."""
         if name == "execute_deploy_step":
             return self.write(params)
-        return asyncio.sleep(BOOT_LOADER_S) if name == "install_bootloader" else None
+        if name == "execute_clean_step":
+            return self.erase(params["step"])
+        return self.machines.spend(BOOT_LOADER_S) if name == "install_bootloader" else None
 
     async def finish(self, command: dict[str, Any], work: Work) -> None:
         command |= {"command_result": await work, "command_status": "SUCCEEDED"}
         self.heartbeat_due = 0
+
+    async def erase(self, step: dict[str, Any]) -> object:
+        if step["step"] != "erase_devices_metadata":
+            raise RuntimeError(f"the step {step['step']} has no modelled time")
+        await self.machines.spend(ERASURE_S)
+        return {"clean_step": step, "clean_result": None}
 
     async def write(self, params: dict[str, Any]) -> object:
         step = params["step"]
@@ -324,4 +461,5 @@ class Agent:
         drive = (params | step["args"]).get("configdrive") or ""
         encoded = await fetch(drive) if drive.startswith("http") else drive
         self.machines.disks[self.number] = gzip.decompress(base64.b64decode(encoded))
-        return {"deploy_step": step, "deploy_result": {"result": "prepare_image: root_uuid=0x2ea4bdf1"}}
+        target = "".join(f"image written to device {disk['name']} " for disk in self.machines.block_devices[:1])
+        return {"deploy_step": step, "deploy_result": {"result": f"prepare_image: {target}root_uuid=0x2ea4bdf1"}}
