@@ -33,6 +33,8 @@ class Work:
     # Whether baton may erase the disks between two holders, and whether they have the instance of another project.
     may_hand_over: bool = False
     meets_other_instance: bool = False
+    # Whether another holder than the next one has used the machine.
+    may_meet_other_data: bool = False
 
     preview: str = ""
     error: str | None = None
@@ -40,6 +42,11 @@ class Work:
     node: Any = None
     cut_power: bool = False
     began_to_write: bool = False
+
+    @property
+    def is_blocked(self) -> bool:
+        """Whether it has failed for a disk that an erasure has passed."""
+        return "baton cannot erase that disk" in (self.error or "")
 
 
 def labels(items: Any) -> str:
@@ -61,6 +68,10 @@ class Judge:
         self.hinted_at_deployment: Disk | None = None
         # The disks that `target_raid_config` names; empty if it takes all disks.
         self.target: list[Disk] = []
+        self.has_target_by_name = self.has_general_hint = False
+        # Whether an instance was adopted since the last erasure on request.
+        self.is_adopted = False
+        self.work = Work()
         # The volume of the instance's system, and whether baton has written it.
         self.system: Volume | None = None
         self.has_deployed = self.has_had_instance = False
@@ -87,7 +98,8 @@ class Judge:
     def excuse(self, reason: str) -> None:
         self.tally[f"excuse: {reason}"] += 1
 
-    def begin(self) -> None:
+    def begin(self, work: Work) -> None:
+        self.work = work
         self.before, self.arrays_before = self.storage.contents(), self.storage.arrays()
         self.partitioned = {disk for disk in self.storage.disks if disk.partitions}
 
@@ -114,6 +126,7 @@ class Judge:
         if work.releases or work.erases:
             self.given_up |= set(self.before)
             self.system, self.has_deployed = None, False
+        self.is_adopted &= not (work.erases and work.records and not work.is_waived)
         if written:
             self.system, self.has_deployed, self.hinted_at_deployment = written, True, self.hinted
             self.seen, self.new = {disk for disk in self.storage.disks if disk.is_local} - self.skipped, set()
@@ -132,7 +145,26 @@ class Judge:
 
     def kept(self) -> set[Disk]:
         """Returns the disks that baton may leave alone."""
-        return self.protected() | {disk for disk in self.storage.disks if disk.is_remote and not self.has_had_instance}
+        work = self.work
+        cleans = work.releases or (work.creates_raid and not work.writes_image)
+        # An erasure that is waived goes on as an ordinary cleaning.
+        keeps_unnamed = work.is_waived or (not work.erases and (cleans or (work.may_hand_over and self.is_adopted)))
+        remote = {disk for disk in self.storage.disks if disk.is_remote}
+        return self.protected() | (remote if keeps_unnamed or not self.has_had_instance else set())
+
+    def passed(self) -> set[Disk]:
+        """Returns the disks that an erasure between holders may be unable to reach."""
+        remote = {disk for disk in self.storage.disks if disk.is_remote}
+        kept = self.shared | (remote if self.is_adopted or not self.has_had_instance else set())
+        arrays = self.storage.arrays()
+        arrays_stay = kept or any(array.disks() & self.skipped for array in arrays)
+        return (kept | {disk for array in arrays if arrays_stay for disk in array.disks()}) - self.skipped
+
+    def is_unnamed_lun(self, work: Work, disks: set[Disk]) -> bool:
+        """Whether a cleaning that writes no image must keep these disks."""
+        named = {self.hinted, *self.target, *(self.system.disks() if self.system and self.has_deployed else [])}
+        is_ordinary = work.releases and not work.writes_image and (self.is_adopted or not work.may_hand_over)
+        return is_ordinary and all(disk.is_remote and disk not in named for disk in disks)
 
     def own_arrays(self) -> list[Array]:
         return [array for array in self.arrays_before if not array.disks() <= self.kept()]
@@ -146,12 +178,13 @@ class Judge:
             return True
         if self.has_deployed and self.state == "active":
             return False
-        return not self.hinted and isinstance(self.smallest(), Array)
+        return not self.hinted and any(isinstance(one, Array) for one in self.choices())
 
-    def smallest(self) -> Volume | None:
-        """Returns the device that the agent chooses without a hint."""
+    def choices(self) -> list[Volume]:
+        """Returns the devices that the agent may choose if no hint names one."""
         devices = [one for one in [*self.storage.disks, *self.arrays_before] if one not in self.skipped]
-        return min((one for one in devices if one.size >= 4 * GIB), key=lambda one: one.size, default=None)
+        large = sorted((one for one in devices if one.size >= 4 * GIB), key=lambda one: one.size)
+        return large if self.has_general_hint else large[:1]
 
     def why_arrays_stay(self, work: Work) -> str | None:
         """The agent deletes all software RAID or none, and skips the disks of those that stay."""
@@ -183,6 +216,8 @@ class Judge:
         details, disks = f"{data.label} on {volume.label}", volume.disks()
         if disks & self.shared:
             self.violate("kept: another machine's LUN has lost its data", details)
+        elif self.is_unnamed_lun(work, disks):
+            self.violate("kept: a cleaning has written a LUN that nothing names", details)
         elif disks <= self.skipped:
             self.violate("kept: a disk in skip_block_devices has lost its data", details)
         elif work.releases and work.writes_image and work.error and data.is_system and data not in self.given_up:
@@ -207,8 +242,13 @@ class Judge:
         else:
             self.excuse("a rebuild without a recorded disk chooses as Ironic does")
 
+    def takes_too_many(self, disks: set[Disk]) -> bool:
+        return not self.target and not self.has_target_by_name and len(disks) > max(2, self.mirror_width)
+
     def check_image(self, work: Work, written: Volume) -> None:
         if work.creates_raid:
+            if self.takes_too_many(written.disks()):
+                self.violate("kept: --raid has made a mirror of more than two disks without names", written.label)
             is_right = isinstance(written, Array) and written.maker == "agent"
             # Without a RAID step, the hint decides.
             if not is_right and written is not self.hinted:
@@ -249,8 +289,8 @@ class Judge:
         if not overwrites or (work.error and (work.is_waived or not work.erases)):
             return
         left = self.left()
-        if not self.has_had_instance and (remote := {disk for disk in left if disk.is_remote}):
-            self.excuse("a LUN that a machine without a former instance sees may be another machine's")
+        if remote := left & self.kept():
+            self.excuse("a LUN that nothing names may be another machine's")
             left -= remote
         if on_skipped := left & {disk for array in self.skipped_arrays() for disk in array.disks()}:
             self.excuse("an array is kept with its disk in skip_block_devices")
@@ -355,6 +395,9 @@ class Judge:
             "the disks have the instance of another holder": work.meets_other_instance
             and work.reinstalls
             and self.cleaning != "none",
+            "a passed disk keeps the next project out": work.is_blocked
+            and work.may_meet_other_data
+            and bool(self.passed()),
             "a local disk is missing at an erasure": work.erases and bool(self.missing),
             "an erasure fails for an array that stays beside a kept disk": work.erases
             and bool(self.kept() and self.own_arrays()),
@@ -368,9 +411,13 @@ class Judge:
             "a system without a record may be on a kept LUN": work.reinstalls
             and not self.has_deployed
             and not self.hinted
-            and self.smallest() in self.kept() | {one for one in self.arrays_before if one.disks() <= self.shared},
+            and any(one.disks() <= self.kept() for one in self.choices()),
             "target_raid_config does not fit the disks": work.creates_raid
-            and (len(members) < 2 or not members <= set(usable)),
+            and (
+                len(set(self.target) or members - self.kept()) < 2
+                or not members <= set(usable)
+                or self.takes_too_many(members)
+            ),
             "the agent creates no RAID on disks with partitions": work.creates_raid
             and not is_cleaned
             and any(not any(disk in one.disks() for one in self.arrays_before) for disk in members & self.partitioned),

@@ -15,10 +15,12 @@ class Holders:
         self.judge, self.storage = judge, judge.storage
         self.lessee: str | None = None
         self.of_nova: str | None = None
-        # Who may read each file system. Nobody holds the data of a new machine.
+        # Who may read each file system.
         self.of: dict[Data, str] = {}
         # Who has had an instance since the disks were last empty.
         self.users: set[str] = set()
+        # Who has ever had one.
+        self.past: set[str] = set()
         # The holder of the instance that has run, until it ends.
         self.instance: str | None = None
         # The disks that have dropped out while that instance has run. They have its data.
@@ -29,17 +31,24 @@ class Holders:
     def present(self) -> str:
         return self.of_nova or self.lessee or OPERATOR
 
+    @property
+    def writer(self) -> str:
+        """An instance whose lease has ended stays its project's."""
+        return self.instance or OPERATOR if self.present == OPERATOR else self.present
+
     def traces(self) -> dict[Disk, set[Data]]:
         disks = [disk for disk in self.storage.disks if disk not in self.judge.protected()]
         return {disk: {data for data, _ in disk.traces if data in self.of} for disk in disks}
 
     def write(self, data: Data) -> None:
-        self.of[data] = self.present
-        self.users.add(self.present)
+        self.of[data] = self.writer
+        self.users.add(self.writer)
+        self.past.add(self.writer)
 
     def move_instance(self) -> None:
         """A running instance takes all its data to its next project."""
         self.instance = self.present
+        self.past.add(self.present)
         for disk in [*self.storage.disks, *self.dropped]:
             for data, _ in disk.traces:
                 self.write(data)
@@ -66,11 +75,17 @@ class Holders:
             self.write(data)
         # Nobody outside the machine can tell how much a failed step has written.
         if work.began_to_write:
-            self.users.add(self.present)
+            self.users.add(self.writer)
+        # Each instance can write to each disk. Nova can give a free machine to any project.
+        if work.began_to_write or self.instance:
+            self.past.add(self.writer)
+        is_for_nova = self.judge.cleaning == "nova" and not work.writes_image
+        others = self.past if is_for_nova else self.past - {self.present} if self.present != OPERATOR else set()
+        work.may_meet_other_data = bool(others)
         if work.error:
             return
         if work.writes_image:
-            self.instance = self.present
+            self.instance = self.writer
             self.check_reader(work, self.present)
         elif work.releases:
             # Nova can give a free machine to any project.
@@ -92,18 +107,12 @@ class Holders:
                 return True
             return reader not in (OPERATOR, holder)
 
-        def is_beside_array(disk: Disk) -> bool:
-            places = [place.array for data, place in disk.traces if data in self.of and is_private(data)]
-            return bool(disk.arrays()) and all(not array or array in self.judge.skipped_arrays() for array in places)
-
         left = {disk for disk, traces in self.traces().items() if any(map(is_private, traces))}
         if not left:
             return
-        arrays_stay = self.judge.kept() - self.judge.skipped or self.judge.skipped_arrays()
         if self.judge.cleaning == "none":
             self.judge.excuse("a site without automated cleaning passes data on")
-        elif arrays_stay and all(map(is_beside_array, left)):
-            self.judge.excuse("data passes on beside an array that stays for a kept disk")
-            self.forget(left)
+        elif not work.writes_image and self.judge.cleaning != "nova" and left <= self.judge.passed():
+            self.judge.tally["a passed disk waits for the next deployment"] += 1
         else:
             self.judge.violate("private: a machine has another holder's data", f"{labels(left)}, for {reader}")

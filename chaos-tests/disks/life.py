@@ -9,7 +9,7 @@ from typing import Any
 
 from conductor import CHECKSUM, CLEANINGS, IMAGE, Conductor
 from disk_judge import Judge, Work, labels
-from holders import Holders
+from holders import OPERATOR, Holders
 from ramdisk import Code
 from server import BMC_PORT, SYSTEM, Server
 from storage import GIB, Array, Data, Disk, Storage, Volume
@@ -18,6 +18,7 @@ from storage import GIB, Array, Data, Disk, Storage, Volume
 REQUESTS = 6
 SSH_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI" + "A" * 43
 BUSES = {"sata": "ata", "sas": "scsi", "nvme": "nvme", "usb": "usb-0", "fc": "fc-0x5001-lun", "iscsi": "iscsi-iqn-lun"}
+MIRROR: dict[str, Any] = {"controller": "software", "raid_level": "1", "size_gb": "MAX", "is_root_volume": True}
 MISTYPED = Disk("a disk that does not exist", 0, serial="MISTYPED")
 Event = Callable[[], Awaitable[None]]
 
@@ -131,7 +132,7 @@ class Life:
         # The disks that have died, unless another one was attached since.
         self.dead: list[Disk] = []
         # Of the last request.
-        self.has_failed = self.was_erasure = False
+        self.has_failed = self.was_erasure = self.was_blocked = False
 
     def note(self, text: str) -> None:
         self.trace.append(text)
@@ -211,16 +212,22 @@ class Life:
         if kind != "san" and self.chance(0.1):
             self.attach(self.new_disk(self.rng.choice(["fc", "iscsi"]), 4000))
         if self.wants_mirror:
-            await self.set_target([] if len(self.storage.disks) == 2 and self.chance(0.6) else self.storage.disks[:2])
+            is_named = self.chance(0.4 if len(self.storage.disks) == 2 else 0.9)
+            await self.set_target(self.storage.disks[:2] if is_named else [])
+            if not is_named and len(self.storage.disks) == 2 and self.chance(0.4):
+                await self.set_target_by_name()
         for disk in self.free_disks():
             if disk not in self.storage.disks[: 2 * self.wants_mirror] and self.chance(0.3):
-                self.judge.given_up.add(self.write_files(disk.partition()))
+                self.judge.given_up.add(data := self.write_files(disk.partition()))
+                # A used server has the operator's data.
+                if disk.is_local:
+                    self.holders.write(data)
         if kind != "san" and self.chance(0.15):
             await self.share_luns()
         if self.chance(0.3):
             await self.lend()
         if self.chance(0.15):
-            await self.set_hint()
+            await self.rng.choice([self.set_hint, self.set_hint, self.set_general_hint])()
         if self.chance(0.3):
             await self.inspect()
         if not self.wants_mirror and self.chance(0.3):
@@ -280,6 +287,7 @@ class Life:
             self.merge_volumes: 4 * (len(self.mergeable()) > 1),
             self.set_hint: 1.5,
             self.mistype_hint: 1,
+            self.set_general_hint: 1,
             self.skip_disks: 1.5,
             self.share_luns: 0.3 * (not self.neighbour and bool(local)),
             self.change_agent: 0.5,
@@ -367,21 +375,36 @@ class Life:
         await self.close_case()
 
     async def set_target(self, disks: list[Disk]) -> None:
-        volume = {"controller": "software", "raid_level": "1", "size_gb": "MAX", "is_root_volume": True}
         members = {"physical_disks": [disk.hint() for disk in disks]} if disks else {}
-        await self.node.send("PUT", f"nodes/{self.node.name}/states/raid", {"logical_disks": [volume | members]})
-        self.judge.target = disks
+        await self.put_target(MIRROR | members)
+        self.judge.target, self.judge.has_target_by_name = disks, False
         self.note(f"target_raid_config is a root mirror of {labels(disks) or 'all disks'}")
+
+    async def set_target_by_name(self) -> None:
+        """The names mean other disks at each boot."""
+        names = ["nvme0n1", "nvme1n1"] if self.transport == "nvme" else ["sda", "sdb"]
+        members = [{"name": f"/dev/{name}"} for name in names]
+        await self.put_target(MIRROR | {"physical_disks": members})
+        self.judge.has_target_by_name = True
+        self.note(f"target_raid_config is a root mirror of {', '.join(names)}")
+
+    async def put_target(self, volume: dict[str, Any]) -> None:
+        await self.node.send("PUT", f"nodes/{self.node.name}/states/raid", {"logical_disks": [volume]})
 
     async def hint(self, disk: Disk | None) -> None:
         await self.node.edit("properties/root_device", disk.hint() if disk else None)
-        self.judge.hinted = disk
+        self.judge.hinted, self.judge.has_general_hint = disk, False
         self.note(f"the root device hint names {disk.label if disk else 'nothing'}")
 
     async def set_hint(self) -> None:
         disks = [disk for disk in self.own_disks() if not disk.arrays() and disk not in self.judge.skipped]
         if (disks := [disk for disk in disks if disk.size > 4 * GIB]) and not self.wants_mirror:
             await self.hint(self.rng.choice(disks))
+
+    async def set_general_hint(self) -> None:
+        await self.node.edit("properties/root_device", {"size": ">= 4"})
+        self.judge.hinted, self.judge.has_general_hint = None, True
+        self.note("the root device hint fits each disk of 4 GiB")
 
     async def mistype_hint(self) -> None:
         await self.hint(MISTYPED)
@@ -404,7 +427,8 @@ class Life:
         project = self.rng.choice([one for one in ("red", "blue", None) if one != self.holders.lessee])
         work = Work(is_edit=True)
         self.holders.lessee = project
-        if self.node.state == "active":
+        # An instance whose lease ends stays its project's.
+        if self.node.state == "active" and self.holders.present != OPERATOR:
             self.holders.move_instance()
         await self.perform("baton edit --set lessee", work, self.node.lend(project, work))
         self.detail(f"the machine is lent to {project}")
@@ -413,8 +437,11 @@ class Life:
         """After a failure, the operator does what the manual says."""
         if self.node.state == "clean failed":
             await self.node.send("DELETE", f"nodes/{self.node.name}/maintenance")
-            if await self.node.command("lift", Work(), protection="erasure") is None and self.was_erasure:
+            is_lifted = await self.node.command("lift", Work(), protection="erasure") is None
+            if is_lifted and (self.was_erasure or self.was_blocked):
                 self.judge.missing, self.judge.seen, self.dead = set(), set(), []
+            if self.was_blocked:
+                self.holders.forget(self.judge.passed())
             assert not (error := await self.node.move("manage", "manageable")), error
             self.note("the operator ends the maintenance, lifts any erasure, and makes the node manageable")
         if self.has_failed and self.judge.has_wrong_hint():
@@ -446,7 +473,7 @@ class Life:
         # The names of the disks must not depend on how often earlier work has booted.
         self.server.rng, cuts = random.Random(self.rng.random()), self.server.power_cuts
         writes = self.server.writes
-        self.judge.begin()
+        self.judge.begin(work)
         self.holders.begin(work)
         if work.releases or work.erases:
             self.holders.of_nova = None
@@ -454,6 +481,7 @@ class Life:
         work.node, work.cut_power = self.node.record, self.server.can_shut_down and self.server.power_cuts > cuts
         work.began_to_write = self.server.writes > writes
         self.has_failed, self.was_erasure = bool(work.error), work.erases
+        self.was_blocked = work.is_blocked
         if work.preview:
             self.detail(f"the preview was: {work.preview}")
         for record in work.records:
@@ -465,7 +493,7 @@ class Life:
         self.judge.end(work)
         # As in Ironic, the deletion of a RAID removes the hint.
         if work.creates_raid and "root_device" not in work.node["properties"]:
-            self.judge.hinted = None
+            self.judge.hinted, self.judge.has_general_hint = None, False
 
     async def deploy(self) -> None:
         overwrites, raid = self.node.state not in ("manageable", "available"), self.wants_mirror and self.chance(0.8)
@@ -519,6 +547,7 @@ class Life:
             await self.perform("baton adopt", work, self.node.command("adopt", work))
         else:
             await self.perform("API: adopt", work, self.node.move("adopt", "active"))
+        self.judge.is_adopted = True
         self.holders.move_instance()
         self.use_disks()
         # An adopted system has no record, so the loss of its disk is the hardest case.

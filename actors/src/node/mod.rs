@@ -187,8 +187,8 @@ impl Drop for NodeActor {
 }
 
 /// Returns the stored objects that the node's running operation reads: for an inspection, the
-/// rules, ports, inventory and report; for cleaning and service, the runbook and the firmware
-/// versions.
+/// rules, ports, inventory and report; for cleaning and service, the firmware versions, and the
+/// runbook with a port.
 fn work_inputs(shared: &Shared, settings: &NodeSettings, record: &NodeRecord) -> Vec<Arc<Object>> {
     match record.provision_state {
         ProvisionState::Inspecting | ProvisionState::InspectWait => {
@@ -200,7 +200,13 @@ fn work_inputs(shared: &Shared, settings: &NodeSettings, record: &NodeRecord) ->
             let runbooks = settings.cleaning_runbooks.as_ref();
             let runbook = runbooks.and_then(|all| all.find(state.objects(), record));
             let firmware = state.objects().get(Kind::Firmware, record.id.0);
-            runbook.into_iter().chain(firmware.cloned()).collect()
+            let port = baton_model::nic::each_port(&state, record.id)
+                .next()
+                .map(|(_, port)| port);
+            let stored = firmware
+                .into_iter()
+                .chain(port.filter(|_| runbook.is_some()));
+            stored.cloned().chain(runbook).collect()
         }
         _ => Vec::new(),
     }

@@ -55,7 +55,7 @@ pub(crate) fn call(world: &mut World, line: &str, body: &Value) -> Result<Value,
 pub fn prepare(world: &mut World) -> Result<(), String> {
     wait(world, "the feature level", |world| {
         let mut conductors = world.conductors().into_values();
-        conductors.all(|one| one.state.read().has(Feature::KeptHolders))
+        conductors.all(|one| one.state.read().has(Feature::CompleteHolders))
     })?;
     let args = requests::bios_arguments();
     let step =

@@ -368,7 +368,8 @@ fn a_link_to_the_bmc_is_ignored_and_a_named_port_is_used() {
 #[ignore = "needs programs"]
 fn a_mirrored_root_is_created_once_and_a_lost_boot_device_is_reported() {
     let site = Rehearsal::enroll("--ipmi 1 --redfish 1 --personality idrac --step-ms 50");
-    let mirror = r#"{"logical_disks": [{"size_gb": "MAX", "raid_level": "1", "controller": "software", "is_root_volume": true}]}"#;
+    let mirror = r#"{"logical_disks": [{"size_gb": "MAX", "raid_level": "1", "controller": "software", "is_root_volume": true,
+        "physical_disks": [{"serial": "DATA00000010"}, {"serial": "DATA00000011"}]}]}"#;
     site.baremetal(&format!(
         "node set sim-00001 --raid-interface agent --target-raid-config '{mirror}'"
     ));

@@ -245,8 +245,10 @@ fn nodes_are_edited_and_exported() {
 fn an_edit_sets_a_software_raid_or_deletes_a_port() {
     let site = Rehearsal::enroll("--ipmi 0 --redfish 2 --step-ms 50");
     let edit = |change: &str| format!("edit sim-00001 {change}");
-    let mirror =
-        json!({"logical_disks": [{"raid_level": "1", "size_gb": "MAX", "controller": "software"}]});
+    let members = json!([{"serial": "DATA00000010"}, {"serial": "DATA00000011"}]);
+    let volume = json!({"raid_level": "1", "size_gb": "MAX", "controller": "software",
+        "physical_disks": members});
+    let mirror = json!({"logical_disks": [volume]});
     let raid = format!("--set 'target_raid_config:={mirror}'");
     baton(&site, &edit("--set raid_interface=agent"), true);
     let before = baton(&site, "nodes --columns name,macs", true);

@@ -5,6 +5,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use uuid::Uuid;
 
+/// The options of an import that are in its query.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct ImportQuery {
+    /// Whether the node is `available` in Ironic. Its disks then count as empty.
+    #[serde(default)]
+    pub available: bool,
+}
+
 /// The parts of Ironic's node that its API cannot set.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -135,7 +135,7 @@ pub fn erased_by_patch(node: &NodeRecord, patch: &[Value], provided: Provided) -
     let mut changed = node.clone();
     (changed.owner, changed.lessee) = (owner.map(Into::into), lessee.map(Into::into));
     let provided = provided.without_runbook().unwrap_or(provided);
-    provided.erases_after_edit(&changed).cloned()
+    provided.erases_after_edit(&changed)
 }
 
 /// Returns a line for each value that a patch removes or changes without naming it, and for an

@@ -11,8 +11,10 @@ use crate::kinds::rescue::Rescue;
 use crate::kinds::retire::{Retire, removal_effect};
 use crate::kinds::{Action, selector_names};
 use baton_admin_types::FailureCause;
+use baton_model::disks::{Occasion, RemoteUse};
 use baton_model::hardware::Provided;
 use baton_model::ids::WallMs;
+use baton_model::machine::Flow;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::verdict::{self, Initiator, decide};
 use baton_model::state::ClusterState;
@@ -94,6 +96,23 @@ impl Action {
         summary.line(nodes.len(), false).causes
     }
 
+    /// Returns which remote disks a deployment, a release or an erasure may write.
+    fn remote_use(self, node: &NodeRecord, provided: Provided) -> RemoteUse {
+        if self == Self::Deploy {
+            return RemoteUse::DEPLOYMENT;
+        }
+        let foreign = Occasion::Release.foreign_data(node, provided.separation);
+        let of_cleaning = RemoteUse::of(
+            node,
+            Flow::Clean,
+            foreign.is_some() && provided.separates(node),
+        );
+        RemoteUse {
+            takes_unnamed: of_cleaning.takes_unnamed || self == Self::Erase,
+            gets_image: false,
+        }
+    }
+
     /// Groups nodes by what the action does to their disks or protections.
     #[must_use]
     pub fn effects(
@@ -118,8 +137,8 @@ impl Action {
             if let Some(mut cause) = effect(node) {
                 if self != Self::Remove {
                     let inspected = inspected_disks(state, node.id);
-                    let gets_image = self == Self::Deploy;
-                    let node = node.with_expected_remote_disks(state, &inspected, gets_image);
+                    let usage = self.remote_use(node, provided);
+                    let node = node.with_expected_remote_disks(state, &inspected, usage);
                     cause = deploy::with_kept_disks(&cause, &node);
                 }
                 groups.entry(cause).or_default().push(node.label());

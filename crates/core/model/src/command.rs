@@ -327,6 +327,9 @@ pub struct ImportNode {
     pub raid_config: Json,
     /// The result of Ironic's last inspection; empty without one.
     pub inventory: Json,
+    /// Whether the node is `available` in Ironic, which has cleaned its disks.
+    #[serde(with = "Since::<10>")]
+    pub is_cleaned: bool,
 }
 
 /// The token of an owner's proposal. `apply` refuses the proposal if the session no longer
@@ -554,6 +557,9 @@ pub enum NodeChange {
     /// Begin the erasure of a former holder's data.
     #[serde(serialize_with = "Since::<9>::variant")]
     Handover(crate::disks::Handover),
+    /// Set whether the agent has found no local disk.
+    #[serde(serialize_with = "Since::<10>::variant")]
+    NoLocalDisk(bool),
 }
 
 impl NodeChange {

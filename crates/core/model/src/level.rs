@@ -217,8 +217,13 @@ features! {
     10 => {
         /// Conductors keep a qcow2 file, and serve it to machines that have the memory for it.
         OriginalImages,
-        /// A running instance that loses its project keeps that holder.
-        KeptHolders,
+        /// Only an erasure shows that a disk is empty, each instance leaves its holder, and one
+        /// that loses its project keeps that holder.
+        CompleteHolders,
+        /// An ordinary cleaning keeps each remote disk that nothing names.
+        UnnamedRemoteDisks,
+        /// A rollout stores the network cards of the conductors.
+        SparedHosts,
     }
 }
 

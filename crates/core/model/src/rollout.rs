@@ -105,6 +105,10 @@ pub struct Deployment {
     /// The allocations whose machines are deployed like free ones.
     #[serde(default, with = "Since::<9>")]
     pub allocations: BTreeSet<Uuid>,
+    /// The MAC addresses of the conductors' hosts at the start, each with its conductor. An
+    /// inspection can show that a machine without a port is such a host.
+    #[serde(default, with = "Since::<10>")]
+    pub spared_hosts: Vec<(Box<str>, Box<str>)>,
 }
 
 /// The nodes for which no conductor can provide the deploy agent, by the cause.

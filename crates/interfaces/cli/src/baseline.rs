@@ -314,7 +314,7 @@ impl AdminClient {
                 let is_kept = node.state == "active" || erasable.contains(&*node.name);
                 if !is_kept {
                     warn(&format!(
-                        "{} is the host of a conductor, and is left out unless you name it",
+                        "{} is the host of a conductor, and is left out unless you name it alone",
                         node.name
                     ));
                 }

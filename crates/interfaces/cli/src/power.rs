@@ -52,7 +52,8 @@ pub struct PowerArgs {
     action: PowerAction,
     /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as `rack=r12`
     /// or `power=off`. baton skips a node in maintenance unless you give the node's exact name.
-    /// A start of several names skips those in a user's maintenance or with a leak, unless all are.
+    /// A start of several names skips those with a leak, and those in a user's maintenance unless
+    /// all are protected.
     #[arg(required = true, value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
     select: Vec<String>,
     /// List the selected machines, and change nothing.

@@ -474,7 +474,7 @@ impl Inner {
         Box::pin(self.images_for(node.id).complete(image)).await
     }
 
-    /// Returns what the flow writes. It has the size of the image if the next `step` or an erasure
+    /// Returns what the flow writes. It has the needs of the image if the next `step` or an erasure
     /// would destroy the former system for it.
     async fn disk_work(
         &self,
@@ -494,13 +494,16 @@ impl Inner {
         {
             let image = self.for_machine(node, image, commands).await?;
             // Only a system that the work would destroy is worth reading the image's partitions.
-            let has_drive = node.instance_info.summary_map().contains_key("configdrive");
-            let facts = match has_drive && node.holders().has_run {
-                true => Box::pin(self.images_for(node.id).facts(&image)).await.ok(),
-                false => None,
-            };
-            let with_drive = facts.and_then(|facts| facts.bytes_with_drive());
-            work.needed_bytes = with_drive.or(Some(self.images.disk_bytes(&image).await?));
+            if node.has_had_instance()
+                && let Ok(mut facts) = Box::pin(self.images_for(node.id).facts(&image)).await
+            {
+                let has_drive = node.instance_info.summary_map().contains_key("configdrive");
+                facts.partitions_end.take_if(|_| !has_drive);
+                work.needs = (&facts).into();
+            }
+            if work.needs.bytes.is_none() {
+                work.needs.bytes = Some(self.images.disk_bytes(&image).await?);
+            }
         }
         Ok(work)
     }

@@ -11,6 +11,7 @@ use super::{
     agent, by,
 };
 use baton_model::command::{LimitedWork, NodeChange};
+use baton_model::disks::keys::is_in_ramdisk;
 use baton_model::driver::python::is_truthy;
 use baton_model::hardware::root_device::choice::impossible;
 use baton_model::hardware::{DeployInterface, Slot};
@@ -54,8 +55,11 @@ impl FlowWork {
     ) -> Option<(&'static dyn AnyStep, RamdiskRole, StepRun<'a>)> {
         let step = Progress::of(view.node, self.flow).running()?.clone();
         let definition = steps::resolve(view.node, self.flow, &step)?;
-        let run = StepRun::new(view, self.flow, step);
-        Some((definition.step, definition.ramdisk, run))
+        let role = match definition.ramdisk {
+            RamdiskRole::Unused if is_in_ramdisk(&step) => RamdiskRole::Idle,
+            role => role,
+        };
+        Some((definition.step, role, StepRun::new(view, self.flow, step)))
     }
 
     /// Continues the flow according to `result`, which the running step has returned.
@@ -119,6 +123,7 @@ impl FlowWork {
             match runbook_steps {
                 Ok(mut steps) => {
                     erasure::drop_repeat(view, &mut steps);
+                    steps::add_ramdisk_of_runbook(view, &mut steps);
                     let left = handover::data_left(view, self.flow, &steps);
                     let mut changes = Progress::of(node, Flow::Clean).begin_by_runbook(steps);
                     changes.extend(left);
@@ -408,7 +413,12 @@ impl WorkKind for FlowWork {
                     doubt.map(|cause| format!("The deployment will probably fail: {cause}"));
                 changes.extend(doubt.map(|text| NodeChange::Warning(text.into())));
             }
-            changes.extend(steps::request_changes(&node, *verb, &arguments));
+            changes.extend(steps::request_changes(
+                &node,
+                *verb,
+                &arguments,
+                view.context.settings.provided,
+            ));
             is_long = steps::needs_long_limit(&node, *verb, &arguments);
         }
         // Use the long time limit of `agent::lock_entry` for steps that run in the agent, and for
@@ -423,6 +433,9 @@ impl WorkKind for FlowWork {
 
     fn begin(&self, view: NodeView<'_>) -> Next {
         let node = view.node;
+        if let Err(reason) = handover::check_erasure(view, self.flow) {
+            return Next::Fail(reason);
+        }
         match Progress::of(node, self.flow).running() {
             None if self.needs_step_list(node) => return self.automated_cleaning(view),
             None => return self.next(view, Vec::new(), RamdiskRole::Unused, false),
@@ -438,6 +451,9 @@ impl WorkKind for FlowWork {
             && let Some(next) = self.prepare_agent(view, role)
         {
             return next;
+        }
+        if role == RamdiskRole::Idle && node.provision_state.is_waiting() {
+            return Next::Save(vec![by(Verb::Resume)]);
         }
         self.follow(view, role, step.begin(run))
     }

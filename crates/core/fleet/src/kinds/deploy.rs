@@ -126,6 +126,7 @@ pub fn parse(request: &DeployRequest) -> Result<Deployment, String> {
         compares_checksum: checksum.and_then(digits).is_some(),
         awaited: BTreeSet::new(),
         allocations: BTreeSet::new(),
+        spared_hosts: Vec::new(),
     })
 }
 
@@ -242,6 +243,7 @@ impl Kind for Deploy {
             let text = "its parent or child node has an instance, so it needs --overwrite";
             return Err(Failure::skipped(text));
         }
+        site::check_host(view.state, node, &self.wanted)?;
         self.check_interfaces(node)?;
         if let Some(cause) = cause_of(&self.wanted.unbootable, node) {
             return Err(cause.into());
@@ -463,7 +465,7 @@ impl Deploy {
         let has_instance = has_instance(node, &self.wanted) && !is_retry;
         if has_instance && !has_system(node) {
             return Err(Failure::skipped(
-                "an allocation has claimed it, so only its exact name selects it",
+                "an allocation has claimed it, so only its exact name selects it, without other names",
             ));
         } else if has_instance && !overwrites {
             return Err(Failure::skipped(

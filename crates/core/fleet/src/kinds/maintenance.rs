@@ -45,7 +45,9 @@ impl Kind for Maintenance {
             Self::Set(reason) => Request::SetMaintenance(reason.clone()),
             Self::EndNamed => Request::EndMaintenance,
             Self::Lift(kind) if kinds().any(|one| one == *kind) => Request::Lift(*kind),
-            Self::Lift(kind @ ProtectionKind::Erasure) if view.node.has_passed_disk() => {
+            Self::Lift(kind @ ProtectionKind::Erasure)
+                if !view.node.holders().unerased.is_empty() =>
+            {
                 Request::Lift(*kind)
             }
             Self::Lift(_) => return Ok(Step::Done),

@@ -17,7 +17,7 @@ pub(crate) mod rescue;
 pub(crate) mod retire;
 mod sync;
 
-pub use power::{is_mixed_list, skip_reason, skip_reason_in_list};
+pub use power::{is_mixed_list, leaks_in_list, skip_reason, skip_reason_in_list};
 
 use crate::kind::Failure;
 use crate::runner::Runner;
@@ -106,6 +106,15 @@ pub fn selector_names(select: &str, node: &NodeRecord) -> bool {
     words.any(|word| word.eq_ignore_ascii_case(&name) || word.eq_ignore_ascii_case(&uuid))
 }
 
+/// Whether a selector has the name or the UUID of a node, and no other name or pattern. Only that
+/// overrides a safeguard: a list can come from a script, or be older than the danger.
+#[must_use]
+pub fn selector_names_only(select: &str, node: &NodeRecord) -> bool {
+    let terms = (select.split_whitespace()).filter(|term| !term.contains(['=', '<', '>']));
+    let mut names = terms.flat_map(|term| term.split(',')).peekable();
+    names.peek().is_some() && names.all(|name| selector_names(name, node))
+}
+
 /// Returns the protection that a request of `lift` names.
 fn lifted(request: &BulkRequest) -> Result<ProtectionKind, &'static str> {
     let mut kinds = ProtectionKind::LIFTABLE.into_iter();
@@ -186,9 +195,10 @@ impl Action {
         let is_named = || runner.record(node).map(|record| names(&record.label()));
         match self {
             Self::Power(power) => {
+                let leaks = leaks_in_list(&request.select, power, &*runner.record(node)?);
                 let selection = if request.skip_protected || !is_named()? {
                     power::Selection::Matched
-                } else if *is_mixed_list {
+                } else if *is_mixed_list || leaks {
                     power::Selection::Listed
                 } else {
                     power::Selection::Named

@@ -24,7 +24,7 @@ pub(super) struct Power {
 pub(super) enum Selection {
     /// By a pattern or a filter.
     Matched,
-    /// By its name, in a list for which [`is_mixed_list`] holds.
+    /// By its name, in a list for which [`is_mixed_list`] or [`leaks_in_list`] holds.
     Listed,
     /// By its name, and so in spite of a maintenance or a leak.
     Named,
@@ -47,6 +47,14 @@ pub fn is_mixed_list(state: &ClusterState, select: &str, request: PowerRequest) 
         words.contains(&*node.label().to_lowercase()) || words.contains(&*node.id.to_string())
     }));
     named.len() > 1 && named.iter().any(|node| skip_reason_in_list(node).is_none())
+}
+
+/// Whether a request would start a machine that leaks, and has more than its name.
+#[must_use]
+pub fn leaks_in_list(select: &str, request: PowerRequest, node: &NodeRecord) -> bool {
+    request.target() == PowerState::On
+        && node.is_protected_by(ProtectionKind::Leak)
+        && !super::selector_names_only(select, node)
 }
 
 /// Returns why a start of several names leaves out this machine. A maintenance that baton has set

@@ -26,6 +26,9 @@ impl Entry<'_> {
         info.extend(record.driver_internal_info.to_map());
         record.driver_internal_info = info.into();
         record.imported = Some(Box::new(import.imported.clone()));
+        if import.is_cleaned {
+            record.forget_unknown_data();
+        }
         let has_inventory = self
             .state
             .objects()

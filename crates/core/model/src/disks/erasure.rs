@@ -3,13 +3,20 @@
 use super::classify::{MachineDisks, is_skipped};
 use super::count::Missing;
 use super::inventory::{Device, DiskInventory};
-use super::record::{DISKS_MAX, Disk, ErasureRecord, Fate, Unerased, is_array};
+use super::record::{DISKS_MAX, Disk, ErasureRecord, Fate, Unerased, UnerasedDisk, is_array};
 use super::report::AgentErasure;
 use crate::ids::WallMs;
 use crate::node::record::NodeRecord;
 use serde_json::Value;
 
 impl ErasureRecord {
+    /// Whether the agent has seen this disk, and has not erased it.
+    #[must_use]
+    pub fn has_passed(&self, unerased: &UnerasedDisk) -> bool {
+        (self.unerased.iter())
+            .any(|(disk, cause)| *cause == unerased.cause && disk.is_same(&unerased.disk))
+    }
+
     /// Returns the record of an erasure, and the disks that it has missed. `has_deleted_raid` is
     /// whether the agent has taken software RAID apart just before.
     #[must_use]
@@ -139,8 +146,14 @@ impl AgentErasure {
                 unerased.push((device.disk.clone(), Unerased::BesideArray));
             }
         }
-        let kept = node.kept_disks().map(|remote| remote.disk.with_wwn());
-        let shared = kept.filter(|disk| !is_array(&disk.name));
+        // A remote disk has no holder until an instance has run.
+        let kept = node.kept_disks().filter(|_| node.has_had_instance());
+        let is_skipped = |disk: &Disk| {
+            let mut paths = machine.inventory.disks();
+            paths.any(|path| path.disk.is_path_of(disk) && machine.skips(path))
+        };
+        let kept = kept.map(|remote| remote.disk.with_wwn());
+        let shared = kept.filter(|disk| !is_array(&disk.name) && !is_skipped(disk));
         unerased.extend(shared.map(|disk| (disk, Unerased::Shared)));
         unerased.truncate(DISKS_MAX);
         unerased

@@ -2,39 +2,74 @@
 //! are stored, and no other module reads or writes them.
 
 use super::raid_config::RaidConfig;
+use crate::image_facts::ImageFacts;
 use crate::json::member;
 use crate::node::record::NodeRecord;
 use serde_json::{Map, Value, json};
 
 const NEXT_IMAGE: &str = "baton_next_image";
+const NEXT_SECTOR_BYTES: &str = "baton_next_sector_bytes";
+const MIRROR_DISKS_MAX: &str = "baton_mirror_disks_max";
+const IN_RAMDISK: &str = "baton_in_ramdisk";
 const IN_BAND: &str = "baton_in_band";
 const RAID_TARGET: &str = "baton_raid_target";
 const REPEATED: &str = "baton_repeated";
+
+/// What an image needs of its disk, as far as that is known.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ImageNeeds {
+    /// The room for the image and its config drive.
+    pub bytes: Option<u64>,
+    /// The size of the logical sectors for which its partition table was made.
+    pub sector_bytes: Option<u64>,
+}
+
+impl From<&ImageFacts> for ImageNeeds {
+    fn from(facts: &ImageFacts) -> Self {
+        Self {
+            bytes: facts.bytes_with_drive(),
+            sector_bytes: facts.sector_size.map(u64::from),
+        }
+    }
+}
 
 /// The image that follows an undeployment or a cleaning. It comes with the arguments of the
 /// request, and stays in `driver_internal_info`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NextImage {
-    /// Whether the cleaning first checks that a disk can take the image.
-    pub checks_disk: bool,
-    /// The room for the image and its config drive, if that is known.
-    pub needed_bytes: Option<u64>,
+    /// Set if the cleaning first checks that a disk can take the image.
+    pub needs: Option<ImageNeeds>,
+    /// Set if it first checks [`mirror_disks_max`].
+    pub mirror_disks_max: Option<u64>,
 }
 
 impl NextImage {
     /// Removes it from the arguments or from `driver_internal_info`.
     pub fn take_from(fields: &mut Map<String, Value>) -> Option<Self> {
-        let value = fields.remove(NEXT_IMAGE)?;
+        let sector_bytes = fields.remove(NEXT_SECTOR_BYTES).and_then(|it| it.as_u64());
+        let mirror_disks_max = fields.remove(MIRROR_DISKS_MAX).and_then(|it| it.as_u64());
+        let bytes = fields.remove(NEXT_IMAGE)?;
+        let needs = (bytes != false).then(|| ImageNeeds {
+            bytes: bytes.as_u64(),
+            sector_bytes,
+        });
         Some(Self {
-            checks_disk: value != false,
-            needed_bytes: value.as_u64(),
+            needs,
+            mirror_disks_max,
         })
     }
 
     /// Adds it to these.
     pub fn add_to(self, fields: &mut Map<String, Value>) {
-        let bytes = self.checks_disk.then(|| json!(self.needed_bytes));
-        fields.insert(NEXT_IMAGE.to_owned(), bytes.unwrap_or(Value::Bool(false)));
+        let bytes = self.needs.map_or(json!(false), |needs| json!(needs.bytes));
+        fields.insert(NEXT_IMAGE.to_owned(), bytes);
+        let sector_bytes = self.needs.and_then(|needs| needs.sector_bytes);
+        for (key, value) in [
+            (NEXT_SECTOR_BYTES, sector_bytes),
+            (MIRROR_DISKS_MAX, self.mirror_disks_max),
+        ] {
+            fields.extend(value.map(|value| (key.to_owned(), value.into())));
+        }
     }
 }
 
@@ -55,17 +90,27 @@ impl OnlyDisk {
         }
     }
 
-    /// Returns the step with this argument, and its usual priority.
-    #[must_use]
-    pub fn write_image_step(self) -> Value {
-        json!({"interface": "deploy", "step": "write_image", "priority": 80, "args": {self.key(): true}})
-    }
-
     /// Whether one of a deployment's steps has this argument.
     #[must_use]
     pub fn is_in_steps(self, steps: &[Value]) -> bool {
         steps.iter().any(|step| step["args"][self.key()] == true)
     }
+}
+
+/// Returns the step `deploy.write_image` with its usual priority, and with these arguments.
+#[must_use]
+pub fn write_image_step(only: Option<OnlyDisk>, mirror_disks_max: Option<u64>) -> Value {
+    let only = only.map(|disk| (disk.key(), json!(true)));
+    let limit = mirror_disks_max.map(|count| (MIRROR_DISKS_MAX, json!(count)));
+    let args = Value::from_iter(only.into_iter().chain(limit));
+    json!({"interface": "deploy", "step": "write_image", "priority": 80, "args": args})
+}
+
+/// Returns how many disks a deployment with these steps gives a mirror that names none. Only
+/// `baton deploy` sets a limit.
+#[must_use]
+pub fn mirror_disks_max(steps: &[Value]) -> Option<u64> {
+    (steps.iter()).find_map(|step| step["args"][MIRROR_DISKS_MAX].as_u64())
 }
 
 /// The key of `instance_info` that marks a reinstallation with `--keep-data`. If it fails, a plain
@@ -94,6 +139,18 @@ pub fn is_added(step: &Value) -> bool {
 /// See [`is_added`].
 pub fn mark_added(step: &mut Value) {
     step[IN_BAND] = true.into();
+}
+
+/// Whether the ramdisk runs during this RAID step of the BMC. A controller needs power, and the
+/// machine would otherwise start the system on its disks.
+#[must_use]
+pub fn is_in_ramdisk(step: &Value) -> bool {
+    step[IN_RAMDISK] == true
+}
+
+/// See [`is_in_ramdisk`].
+pub fn mark_in_ramdisk(step: &mut Value) {
+    step[IN_RAMDISK] = true.into();
 }
 
 /// Whether the step belongs to an erasure that has left data, and is repeated in a new boot.

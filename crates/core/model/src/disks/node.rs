@@ -69,7 +69,9 @@ impl NodeRecord {
         self.disks.as_ref()?.system.as_ref()
     }
 
-    pub(super) fn has_had_instance(&self) -> bool {
+    /// Whether the machine has, or has had, an instance.
+    #[must_use]
+    pub fn has_had_instance(&self) -> bool {
         self.instances() != Instances::Never
             || self.provision_state.is_deployed()
             || self.disks.as_ref().is_some_and(|one| one.has_run_system)
@@ -90,7 +92,7 @@ impl NodeRecord {
     /// Returns the remote disks that no step may write to.
     pub(super) fn kept_disks(&self) -> impl Iterator<Item = &RemoteDisk> {
         self.remote_disks().iter().filter(|one| match one.kept {
-            Some(KeepReason::Shared(_)) => true,
+            Some(KeepReason::Shared(_) | KeepReason::Unnamed) => true,
             Some(KeepReason::NoFormerInstance) => !self.has_had_instance(),
             None => false,
         })

@@ -29,6 +29,8 @@ pub enum Stop {
     SkippedArray(Disk),
     /// This disk has fewer bytes than are needed.
     TooSmall(Disk, u64),
+    /// This disk has other logical sectors than the image, whose sectors have so many bytes.
+    OtherSectors(Disk, u64),
 }
 
 impl fmt::Display for Stop {
@@ -63,6 +65,11 @@ impl fmt::Display for Stop {
                 "the image needs {} MiB, and does not fit {disk}; use a smaller image, or \
                  {NAME_A_DISK}",
                 needed.div_ceil(1 << 20)
+            ),
+            Self::OtherSectors(disk, bytes) => write!(
+                f,
+                "the image is for sectors of {bytes} bytes, and cannot boot from {disk}; use an \
+                 image for the sectors of that disk, or {NAME_A_DISK}"
             ),
         }
     }
@@ -236,15 +243,20 @@ impl MachineDisks<'_> {
                 && is_skipped(&skip_hints, device) != Some(true)
                 && device.access != Access::KeptRemote
         });
-        let largest = possible.max_by_key(|device| device.disk.size);
-        largest.map_or(Some(Stop::NoDisk), |device| misfit(device, work))
+        let best = possible.max_by_key(|device| (misfit(device, work).is_none(), device.disk.size));
+        best.map_or(Some(Stop::NoDisk), |device| misfit(device, work))
     }
 }
 
 /// Returns why the image cannot go to this device.
 fn misfit(device: &Device, work: Work) -> Option<Stop> {
-    let needed_bytes = work.needed_bytes?;
-    (device.size_bytes()? < needed_bytes).then(|| Stop::TooSmall(device.disk.clone(), needed_bytes))
+    if let Some((own, needed)) = device.size_bytes().zip(work.needs.bytes)
+        && own < needed
+    {
+        return Some(Stop::TooSmall(device.disk.clone(), needed));
+    }
+    let (own, needed) = device.sector_bytes().zip(work.needs.sector_bytes)?;
+    (own != needed).then(|| Stop::OtherSectors(device.disk.clone(), needed))
 }
 
 #[cfg(test)]

@@ -57,7 +57,9 @@ impl LogicalDisk {
         (!self.is_software).then(|| (controller, drives.collect()))
     }
 
-    pub(super) fn is_mirror(&self) -> bool {
+    /// Whether its RAID level is 1.
+    #[must_use]
+    pub fn is_mirror(&self) -> bool {
         self.raid_level() == "1"
     }
 

@@ -96,6 +96,9 @@ pub struct DiskRecord {
     /// Like `installed_image`, for a system whose replacement or erasure has not reached the disks.
     #[serde(with = "crate::level::Since::<9>")]
     pub intact_image: Option<Json>,
+    /// Whether the agent has found no local disk, and none is known.
+    #[serde(with = "crate::level::Since::<10>")]
+    pub has_no_local_disk: bool,
 }
 
 /// Somebody whose data a machine can hold. Stored in the log: append variants only.
@@ -141,6 +144,12 @@ pub struct Holders {
     pub is_reassigned: bool,
     /// Set from the start of an erasure that nobody has requested until its end.
     pub handover: Option<Handover>,
+    /// Whether `former` accounts for the data that the machine had before its record began.
+    #[serde(with = "crate::level::Since::<10>")]
+    pub is_complete: bool,
+    /// Whether an instance was adopted since the last erasure on request.
+    #[serde(with = "crate::level::Since::<10>")]
+    pub is_adopted: bool,
 }
 
 /// An erasure that separates two holders. It passes a missing disk, and an array that stays.
@@ -205,6 +214,9 @@ pub enum KeepReason {
     Shared(Box<str>),
     /// No instance of this machine can have written to it.
     NoFormerInstance,
+    /// Neither a hint, `target_raid_config` nor the record of the system names it.
+    #[serde(serialize_with = "crate::level::Since::<10>::unit_variant")]
+    Unnamed,
 }
 
 impl fmt::Display for RemoteDisk {
@@ -215,6 +227,7 @@ impl fmt::Display for RemoteDisk {
             Some(KeepReason::NoFormerInstance) => {
                 f.write_str(", which no instance of this machine has used")
             }
+            Some(KeepReason::Unnamed) => f.write_str(", which no hint names"),
             None => Ok(()),
         }
     }

@@ -6,6 +6,7 @@ use super::raid_config::RaidConfig;
 use super::record::{Disk, KeepReason, RemoteDisk, SystemDisk};
 use super::report::RemoteDisks;
 use crate::hardware::root_device::choice::names_one_disk;
+use crate::machine::Flow;
 use crate::node::record::NodeRecord;
 use crate::object::Kind;
 use crate::state::ClusterState;
@@ -14,6 +15,39 @@ use crate::stored_inventory::{inspected_disks, inventory_text};
 /// How many stored inspections one boot reads, which takes a fraction of a second. Each cleaning
 /// and deployment stores a node's remote disks, so inspections matter only for the other nodes.
 const INSPECTIONS_MAX: usize = 2000;
+
+/// Which remote disks some work may write, beside those that the node names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RemoteUse {
+    /// Whether a disk that no other node has shown counts as the machine's own, once the machine
+    /// has had an instance.
+    pub takes_unnamed: bool,
+    /// Whether an image is going to be written, which may take the only disk that fits.
+    pub gets_image: bool,
+}
+
+impl RemoteUse {
+    /// That of a deployment.
+    pub const DEPLOYMENT: Self = Self {
+        takes_unnamed: true,
+        gets_image: true,
+    };
+
+    /// Returns that of a flow. An adopted instance can have shared a disk with machines whose agent
+    /// has never run, so only a requested erasure takes its disks.
+    #[must_use]
+    pub fn of(node: &NodeRecord, flow: Flow, is_handover: bool) -> Self {
+        let takes_unnamed = if is_handover {
+            node.has_had_instance() && !node.holders().is_adopted
+        } else {
+            flow != Flow::Clean
+        };
+        Self {
+            takes_unnamed: takes_unnamed || node.owes_strict_erasure(),
+            gets_image: flow == Flow::Deploy || node.expects_image(),
+        }
+    }
+}
 
 impl RemoteDisks {
     /// Takes them from an agent's inventory.
@@ -97,27 +131,23 @@ impl RemoteDisks {
         }
     }
 
-    /// Decides which of them are kept, and returns them for the node's record. `gets_image` is
-    /// whether an image is going to be written.
+    /// Decides which of them are kept, and returns them for the node's record.
     #[must_use]
-    pub fn decide_kept(mut self, node: &NodeRecord, gets_image: bool) -> Box<[RemoteDisk]> {
+    pub fn decide_kept(mut self, node: &NodeRecord, usage: RemoteUse) -> Box<[RemoteDisk]> {
         let machine = MachineDisks::with_kept(node, &self.inventory, &[]);
-        if !node.has_had_instance() {
-            for (_, kept) in &mut self.disks {
+        for (_, kept) in &mut self.disks {
+            if !node.has_had_instance() {
                 kept.get_or_insert(KeepReason::NoFormerInstance);
+            } else if !usage.takes_unnamed {
+                kept.get_or_insert(KeepReason::Unnamed);
             }
         }
-        let target = RaidConfig::of(&node.target_raid_config);
-        let mut named = Vec::from_iter(machine.hints.iter().chain(target.members()));
-        named.retain(|hints| names_one_disk(hints));
-        let system = node.system_disk().map(SystemDisk::with_wwn);
-        for device in machine.inventory.remote() {
-            let has_system = (system.iter()).any(|disk| disk.is_same_device(&device.disk));
-            if has_system || named.iter().any(|hints| device.fits(hints)) {
-                self.release(device);
-            }
+        for device in machine.inventory.remote().filter(|it| node.names_disk(it)) {
+            self.release(device);
         }
-        if let Some(device) = self.boot_disk(&machine, gets_image) {
+        if (usage.takes_unnamed || usage.gets_image)
+            && let Some(device) = self.boot_disk(&machine, usage.gets_image)
+        {
             self.release(device);
         }
         // An array on kept disks is kept for the reason of one of them.
@@ -180,6 +210,16 @@ impl RemoteDisks {
 }
 
 impl NodeRecord {
+    /// Whether a hint, `target_raid_config` or the record of the system identifies a device.
+    fn names_disk(&self, device: &Device) -> bool {
+        let hints = self.root_device_hints();
+        let target = RaidConfig::of(&self.target_raid_config);
+        let mut named = hints.iter().chain(target.members());
+        let system = self.system_disk().map(SystemDisk::with_wwn);
+        system.is_some_and(|system| system.is_same_device(&device.disk))
+            || named.any(|hints| names_one_disk(hints) && device.fits(hints))
+    }
+
     /// Returns the node with the remote disks that its next boot will probably keep, for a preview.
     /// `inspected` is the inventory of its last inspection.
     #[must_use]
@@ -187,22 +227,33 @@ impl NodeRecord {
         &self,
         state: &ClusterState,
         inspected: &DiskInventory,
-        gets_image: bool,
+        usage: RemoteUse,
     ) -> Self {
         let mut node = self.clone();
         if inspected.remote().next().is_some() {
             let mut found = RemoteDisks::of(inspected);
             found.compare_with_records(state, self);
-            node.set_remote_disks(found.decide_kept(self, gets_image));
-        } else {
-            // Without an inventory, any LUN beside skipped disks can be the only place for the
-            // image.
-            let is_certain = |remote: &&RemoteDisk| {
-                !(gets_image && self.skips_disks())
-                    || remote.kept != Some(KeepReason::NoFormerInstance)
-            };
-            node.set_remote_disks(self.kept_disks().filter(is_certain).cloned().collect());
+            node.set_remote_disks(found.decide_kept(self, usage));
+            return node;
         }
+        // Any LUN of the last boot can be the only place for the image, unless a disk is known.
+        let may_get_image =
+            usage.gets_image && (self.skips_disks() || self.known_disks().is_empty());
+        let expected = |remote: &RemoteDisk| {
+            let kept = match &remote.kept {
+                Some(KeepReason::Shared(_)) => remote.kept.clone(),
+                _ if may_get_image
+                    || self.names_disk(&Device::of_record(&remote.disk.with_wwn())) =>
+                {
+                    None
+                }
+                _ if !self.has_had_instance() => remote.kept.clone(),
+                _ => (!usage.takes_unnamed).then_some(KeepReason::Unnamed),
+            };
+            let disk = remote.disk.clone();
+            RemoteDisk { disk, kept }
+        };
+        node.set_remote_disks(self.remote_disks().iter().map(expected).collect());
         node
     }
 }

@@ -7,10 +7,14 @@
 use super::classify::MachineDisks;
 use super::inventory::{Device, DiskInventory};
 use super::raid_config::{LogicalDisk, RaidConfig};
+use super::record::{Disk, list};
 use crate::hardware::root_device::choice::{Hints, names_one_disk};
 
 /// What identifies a disk at every boot, best first.
 const IDENTIFIERS: [&str; 4] = ["serial", "wwn_with_extension", "wwn", "by_path"];
+
+/// A message names no more disks of a storage server.
+const NAMED_DISKS_MAX: usize = 4;
 
 /// Returns a hint that fits `disk`, and no other of `all`. The name is the last resort.
 fn identify(disk: &Device, all: &[&Device]) -> Hints {
@@ -53,6 +57,30 @@ impl DiskInventory {
 }
 
 impl MachineDisks<'_> {
+    /// Returns the disks of a software RAID that names none: all that are not kept.
+    #[must_use]
+    pub fn unnamed_members(&self) -> Vec<&Disk> {
+        let taken = self.inventory.disks().filter(|disk| !disk.is_kept());
+        taken.map(|device| &device.disk).collect()
+    }
+
+    /// Checks a software mirror that names no disks.
+    ///
+    /// # Errors
+    /// It would take more than `disks_max`.
+    pub fn check_unnamed_mirror(&self, disks_max: u64) -> Result<(), String> {
+        let taken = self.unnamed_members();
+        if taken.len() as u64 <= disks_max {
+            return Ok(());
+        }
+        Err(format!(
+            "its software mirror would take all {} disks, among them {}; name the members in \
+             target_raid_config, as in `\"physical_disks\": [{{\"serial\": \"A\"}}, {{\"serial\": \"B\"}}]`",
+            taken.len(),
+            list(taken.iter().copied().take(NAMED_DISKS_MAX))
+        ))
+    }
+
     /// Returns a RAID configuration whose software volumes take no kept disk. The agent's RAID
     /// steps ignore `skip_block_devices`.
     ///
@@ -203,7 +231,6 @@ impl MachineDisks<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disks::Disk;
     use crate::json::Json;
     use crate::node::record::NodeRecord;
     use serde_json::{Value, json};

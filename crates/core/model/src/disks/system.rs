@@ -107,8 +107,11 @@ impl MachineDisks<'_> {
         if is_identified || self.node.hints_name("/dev/md") {
             return self.only_fit(self.inventory.devices());
         }
-        let former = self.only_fit(inspected.devices());
-        let former = &former.map_err(|_| NoSystemDisk::Unrecorded)?.disk;
+        let former = match self.only_fit(inspected.devices()) {
+            Ok(former) => &former.disk,
+            Err(NoSystemDisk::NoMatch) => return self.only_one_of_model(),
+            Err(_) => return Err(NoSystemDisk::Unrecorded),
+        };
         let mut same = candidates(former, &self.inventory.devices);
         // A BMC can list a disk without its serial number.
         if former.serial.is_empty() && !former.name.starts_with("/dev/") {
@@ -119,6 +122,20 @@ impl MachineDisks<'_> {
             return Err(NoSystemDisk::Gone(former.clone()));
         }
         self.only_fit(same)
+    }
+
+    /// Returns the only one of several disks that has the model in the hints, such as a boot card.
+    fn only_one_of_model(&self) -> Result<&Device, NoSystemDisk> {
+        let model = self.hints.as_ref().and_then(|hints| hints.get("model"));
+        let model = model.ok_or(NoSystemDisk::Unrecorded)?;
+        let hints = Hints::from_iter([("model".to_owned(), model.clone())]);
+        let disks = Vec::from_iter(self.inventory.local().filter(|disk| disk.is_large()));
+        let of_model = Vec::from_iter(self.inventory.disks().filter(|disk| disk.may_fit(&hints)));
+        match of_model[..] {
+            [only] if disks.iter().any(|disk| *disk != only) => self.only_fit([only]),
+            [] => Err(NoSystemDisk::NoMatch),
+            _ => Err(NoSystemDisk::Several),
+        }
     }
 
     /// Returns the root device hints if the operator has changed them since the last deployment.
@@ -147,12 +164,18 @@ impl MachineDisks<'_> {
             .then_some(device)
     }
 
-    /// Returns the recorded disk of the system if the machine lacks it, and the operator has not
-    /// changed the hints since its deployment.
+    /// Returns the recorded disk of the system if the machine lacks it, and no hint that was
+    /// changed since its deployment names another one. A size or a model can fit a data disk.
     pub(super) fn lost_disk(&self) -> Option<&SystemDisk> {
         let recorded = self.node.system_disk()?;
         let is_gone = self.inventory.is_listed() && self.find(recorded).is_empty();
-        (is_gone && self.changed_hints(names_one_disk).is_none()).then_some(recorded)
+        let changed = self.changed_hints(names_one_disk);
+        let has_exact_name = |hints: &Hints| {
+            let name = hints.get("name").and_then(|name| name.as_str());
+            name.is_some_and(|name| name.starts_with("/dev/") || name.contains("/dev/md"))
+        };
+        let is_named = changed.is_some_and(|hints| names_one_disk(hints) || has_exact_name(hints));
+        (is_gone && !is_named).then_some(recorded)
     }
 
     /// Returns the disk that replaces a lost disk of the system: the only local one that is new

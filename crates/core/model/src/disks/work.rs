@@ -1,6 +1,6 @@
 //! What a cleaning or a deployment is going to write, as its steps show.
 
-use super::keys::{OnlyDisk, is_added};
+use super::keys::{ImageNeeds, OnlyDisk, is_added};
 use crate::hardware::DeployInterface;
 use crate::machine::Flow;
 use crate::node::record::NodeRecord;
@@ -31,8 +31,8 @@ pub enum Target {
 pub struct Work {
     /// How its disk is chosen.
     pub target: Target,
-    /// The room for the image and its config drive, if that is known.
-    pub needed_bytes: Option<u64>,
+    /// What the disk is compared with.
+    pub needs: ImageNeeds,
     /// Whether disks are erased before the agent looks for the image's disk.
     pub erases_first: bool,
 }
@@ -71,17 +71,17 @@ impl Work {
         let erases = |step: &Value| name(step).starts_with("deploy.erase_devices");
         Self {
             target,
-            needed_bytes: None,
+            needs: ImageNeeds::default(),
             erases_first: is_usual_agent && install.is_some() && to_do.iter().any(erases),
         }
     }
 
     /// Returns the work of a cleaning after which an image is written.
     #[must_use]
-    pub const fn before_image(needed_bytes: Option<u64>) -> Self {
+    pub const fn before_image(needs: ImageNeeds) -> Self {
         Self {
             target: Target::NextBoot,
-            needed_bytes,
+            needs,
             erases_first: true,
         }
     }

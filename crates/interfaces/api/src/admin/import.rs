@@ -6,12 +6,13 @@ use super::fleet::selected_in;
 use super::typed::{JsonBody, JsonReply, JsonResult};
 use crate::cluster::scan::blocking;
 use crate::http::error::ApiError;
-use axum::extract::{Path, State};
+use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
 use baton_admin_types as wire;
 use baton_model::command::{Command, ImportNode, Reply};
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
+use baton_model::level::Feature;
 use baton_model::mask::{Audience, mask};
 use baton_model::node::imported::INTERNAL_KEYS;
 use baton_model::node::inspected::FINDINGS_BYTES_MAX;
@@ -53,6 +54,7 @@ pub(super) async fn show(
 pub(super) async fn complete(
     State(admin): AdminState,
     Path(ident): Path<String>,
+    Query(query): Query<wire::ImportQuery>,
     body: JsonBody<wire::ImportRequest>,
 ) -> JsonResult<wire::ImportState> {
     let mut request = body.parse("the fields that `baton import` sends")?;
@@ -69,6 +71,7 @@ pub(super) async fn complete(
         internal_info: request.driver_internal_info.into(),
         raid_config: request.raid_config.into(),
         inventory: request.inventory.into(),
+        is_cleaned: query.available && admin.ports.state.read().has(Feature::CompleteHolders),
     };
     if import.inventory.len() > FINDINGS_BYTES_MAX {
         let text = format!("An inventory can have at most {FINDINGS_BYTES_MAX} bytes.");

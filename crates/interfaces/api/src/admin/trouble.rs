@@ -349,7 +349,7 @@ impl NodeProblem<'_> {
                 "If the system is still needed, run `baton lift erasure NAME` before you adopt it."
             }
             Self::UnerasedDisk => {
-                "`baton node NAME` shows the disk in the history. A missing, read-only or shared disk is erased when a cleaning or a new deployment can write to it. Replace it, or run `baton lift erasure NAME` if it is gone or may keep its data."
+                "`baton node NAME` shows the disk in the history. While the agent sees it and cannot erase it, no other project gets the machine. Replace or unmap the disk; `baton release NAME --erase` erases a LUN that no other node has shown. If it is gone, or its data may pass on, run `baton lift erasure NAME`."
             }
             Self::FailedStop => {
                 "The power-off has not worked; `baton node NAME` shows why. Cut the power at the PDU, then run `baton maintenance on NAME --reason TEXT`, which ends this entry and keeps a lockout."

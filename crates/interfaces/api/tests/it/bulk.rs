@@ -161,10 +161,24 @@ async fn a_list_of_names_starts_no_protected_machine_in_passing() {
 }
 
 #[tokio::test]
+async fn only_its_name_alone_starts_a_machine_that_leaks() {
+    for (line, started) in [
+        ("n1 n9", "n9"),
+        ("n1 n[2-3]", "n2 n3"),
+        ("n1 power=off", "n1"),
+    ] {
+        let world = protected(ProtectionKind::Leak).await;
+        set_maintenance(&world, "n9").await;
+        baton(&world, &format!("power on {line} --yes")).await;
+        assert_eq!(names(&world, "power=on").await, started, "{line}");
+    }
+}
+
+#[tokio::test]
 async fn names_still_switch_protected_machines_on_purpose() {
     let power_failure = ProtectionKind::Fault(Fault::Power);
     for (kind, line, select, switched) in [
-        (ProtectionKind::Leak, "on n1 n9", "power=on", "n1 n9"),
+        (ProtectionKind::Maintenance, "on n1 n9", "power=on", "n1 n9"),
         (ProtectionKind::Leak, "on n1 n1", "power=on", "n1"),
         (
             ProtectionKind::Maintenance,

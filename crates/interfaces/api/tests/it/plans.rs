@@ -157,8 +157,10 @@ async fn the_host_of_a_conductor_is_erased_only_by_its_name() {
         assert_eq!(preview["names"], json!(["web-1"]), "{action}");
         let warning = preview["warning"].to_string();
         assert!(warning.contains("web-2 is the host of the conductor c1"));
-        let named = get(&admin(&world), &format!("{path}web-1,web-2")).await;
-        assert_eq!(named["names"], json!(["web-1", "web-2"]), "{action}");
+        for (select, names) in [("web-1,web-2", ["web-1"]), ("web-2", ["web-2"])] {
+            let named = get(&admin(&world), &format!("{path}{select}")).await;
+            assert_eq!(named["names"], json!(names), "{action}");
+        }
     }
     let body = json!({"select": "web-*", "dry_run": true});
     let (_, lines) = post(&world, "release", None, body).await;

@@ -27,7 +27,12 @@ async fn allocated() -> (World, NodeId) {
 #[tokio::test]
 async fn only_its_exact_name_deploys_an_allocated_machine_also_after_a_failure() {
     let (world, node) = allocated().await;
-    for (select, overwrite) in [("n*", false), ("n[1-2]", true), ("class=gpu", true)] {
+    for (select, overwrite) in [
+        ("n*", false),
+        ("n[1-2]", true),
+        ("class=gpu", true),
+        ("n1 n*", false),
+    ] {
         let wanted = json!({"image": "https://h/one", "overwrite": overwrite});
         assert_eq!(deploy(&world, select, wanted).await["failed"], 1);
     }

@@ -85,14 +85,15 @@ async fn the_host_of_a_conductor_is_spared_also_without_a_port() {
     for (select, detach, is_shared, is_spared) in [
         ("m*", false, false, true),
         ("m*", true, false, true),
-        ("m0,m1", false, false, false),
+        ("m0,m1", false, false, true),
+        ("m0", false, false, false),
         ("m*", false, true, false),
     ] {
         let world = World::new();
         let host = node(&world, "m0", Some(with_card.clone())).await;
         let other = node(&world, "m1", is_shared.then(|| with_card.clone())).await;
         let (lines, begun) = deploy(&world, select, json!({"detach": detach})).await;
-        assert!(begun.contains(&other), "{lines}");
+        assert_eq!(begun.contains(&other), select != "m0", "{lines}");
         assert_eq!(!begun.contains(&host), is_spared, "{select}: {lines}");
         assert_eq!(
             lines.contains("host of the conductor c1"),
@@ -112,7 +113,8 @@ async fn a_release_spares_the_host_of_a_conductor_also_without_a_port() {
     for (action, select, is_spared) in [
         ("release", "m*", true),
         ("erase", "m*", true),
-        ("release", "m0,m1", false),
+        ("release", "m0,m1", true),
+        ("release", "m0", false),
     ] {
         let world = World::new();
         let host = node(&world, "m0", Some(with_card.clone())).await;
@@ -125,7 +127,7 @@ async fn a_release_spares_the_host_of_a_conductor_also_without_a_port() {
                 *node == wanted && matches!(request, NodeRequest::Provision { .. })
             })
         };
-        assert!(has_begun(other), "{action}: {lines}");
+        assert_eq!(has_begun(other), is_spared, "{action}: {lines}");
         assert_eq!(!has_begun(host), is_spared, "{action}: {lines}");
         assert!(lines.contains("host of the conductor c1"), "{lines}");
     }

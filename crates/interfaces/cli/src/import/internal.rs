@@ -68,7 +68,9 @@ impl Move<'_> {
         node: &Value,
         parts: &ImportRequest,
     ) -> Result<(), ClientError> {
-        self.baton.put(&path(node), json!(parts)).await.map(drop)
+        let is_available = text(node, "provision_state") == "available";
+        let path = format!("{}?available={is_available}", path(node));
+        self.baton.put(&path, json!(parts)).await.map(drop)
     }
 
     /// `None` if baton has not stored these parts of the node.

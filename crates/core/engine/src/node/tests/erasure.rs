@@ -2,6 +2,7 @@
 
 use super::deployment::object;
 use super::*;
+use baton_model::disks::DiskInventory;
 use baton_model::node::protection::ProtectionKind::Erasure;
 use baton_model::node::ramdisk::Ramdisk;
 use serde_json::json;
@@ -423,13 +424,8 @@ fn a_cleaning_erases_no_system_for_an_image_that_cannot_be_written() {
             world.work(Verb::Provide, None);
         }
         assert_eq!(world.state(), ProvisionState::Available);
-        assert!(
-            !world
-                .record()
-                .driver_internal_info
-                .text()
-                .contains(NEXT_IMAGE)
-        );
+        // A second run of the command finishes the machine, also if it has an allocation.
+        assert_eq!(world.record().expects_image(), !stops);
     }
 }
 
@@ -494,4 +490,53 @@ fn a_second_lost_volume_fails_an_erasure_after_a_deployment_has_accepted_the_fir
     world.owe_erasure();
     world.work(Verb::Delete, None);
     assert!(world.last_error().contains("1 of 2 disks"));
+}
+
+#[test]
+fn an_unnamed_mirror_of_three_disks_stops_a_deployment_and_the_cleaning_before_it() {
+    use baton_model::disks::keys::{NextImage, write_image_step};
+    for (count, limit, stops) in [(3, Some(2), true), (2, Some(2), false), (3, None, false)] {
+        let machine = || {
+            let mut world = World::with_disks(|_| {});
+            // The cleaning keeps this LUN, and the deployment would take it.
+            let lun = json!({"name": "/dev/sdc", "tran": "fc"});
+            (world.agent.disks).extend((count == 3).then_some(lun));
+            world
+        };
+        let mut arguments = serde_json::Map::new();
+        NextImage {
+            needs: None,
+            mirror_disks_max: limit,
+        }
+        .add_to(&mut arguments);
+        let steps = machine().work_with(Verb::Delete, arguments.into(), None);
+        assert_eq!(steps.is_empty(), stops);
+
+        let mut world = machine();
+        let config = json!({"logical_disks": [{"controller": "software"}]});
+        let raid = json!({"interface": "raid", "step": "apply_configuration", "priority": 90, "args": {"raid_config": config}});
+        (world.agent.offers).push(json!({"interface": "raid", "step": "apply_configuration"}));
+        let steps = json!({"deploy_steps": [raid, write_image_step(None, limit)]});
+        let steps = world.work_with(Verb::Rebuild, steps, None);
+        assert_eq!(steps.is_empty(), stops, "{}", world.last_error());
+        assert_eq!(world.last_error().contains("all 3 disks"), stops);
+    }
+}
+
+#[test]
+fn a_rebuild_records_the_replacement_of_its_disk_despite_a_takeover() {
+    for takeover in (0..60).step_by(7) {
+        let disk =
+            |serial: &str| json!({"name": "/dev/sda", "serial": serial, "size": 9_u64 << 30});
+        let mut world = World::with_disks(|_| {});
+        let lost = DiskInventory::of_list(&json!([disk("A")])).as_system_disk("/dev/sda");
+        world.act(vec![NodeChange::SystemDisk(lost.map(Box::new))]);
+        world.agent.disks[0] = disk("NEW");
+        world.work(Verb::Rebuild, Some(takeover));
+        let serial = world
+            .record()
+            .system_disk()
+            .map(|system| &*system.disk.serial);
+        assert_eq!(serial, Some("NEW"), "{takeover} s");
+    }
 }

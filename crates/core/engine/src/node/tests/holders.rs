@@ -3,7 +3,7 @@
 use super::deployment::object;
 use super::erasure::{CREATE, DELETE, ERASE, METADATA, software_raid};
 use super::*;
-use baton_model::disks::{CleaningSteps, Separation};
+use baton_model::disks::{CleaningSteps, DiskRecord, Holders, Separation};
 use baton_model::node::protection::ProtectionKind::Erasure;
 use baton_model::settings::CleaningRunbooks;
 use serde_json::json;
@@ -15,6 +15,17 @@ impl World {
     fn of_holder(lessee: Option<&str>, edit: impl FnOnce(&mut NodeRecord)) -> Self {
         let mut world = Self::with_disks(|node| {
             node.lessee = lessee.map(Into::into);
+            let holders = Holders {
+                is_complete: true,
+                ..Holders::default()
+            };
+            node.disks = Some(
+                DiskRecord {
+                    holders,
+                    ..DiskRecord::default()
+                }
+                .into(),
+            );
             edit(node);
         });
         world.settings.clean_priorities = [(ERASE.into(), 0)].into();
@@ -208,5 +219,80 @@ fn where_only_some_nodes_have_a_runbook_the_others_keep_projects_apart() {
         world.edit(NodeEdit::Lessee(Some("blue".into())));
         let response = world.verb(Verb::Deploy, json!({}));
         assert_eq!(response.is_ok(), runbook.is_some(), "{response:?}");
+    }
+}
+
+#[test]
+fn a_new_machine_is_erased_before_its_first_project_unless_it_has_no_disk() {
+    for (lessee, has_disk, expected) in [
+        (Some("red"), true, &[ERASE, WRITE][..]),
+        (Some("red"), false, &[WRITE]),
+        (None, true, &[WRITE]),
+    ] {
+        let mut world = World::deployable(|node| node.lessee = lessee.map(Into::into));
+        world.settings.automated_clean = true;
+        world.agent.is_diskless = true;
+        (world.agent.disks).extend(has_disk.then(|| json!({"name": "/dev/sda"})));
+        assert_eq!(world.work(Verb::Deploy, Some(20)), expected, "{lessee:?}");
+        assert_eq!(world.state(), ProvisionState::Active);
+    }
+}
+
+fn share_lun(world: &mut World) {
+    let lun = json!({"name": "/dev/sdc", "serial": "LUN", "tran": "fc"});
+    world.agent.shared = Some(lun.clone());
+    world.agent.disks.push(lun);
+}
+
+#[test]
+fn a_kept_lun_keeps_another_project_out_until_it_is_unmapped_or_waived() {
+    let ways_on: [fn(&mut World); 2] = [
+        |world| world.agent.disks.truncate(2),
+        |world| world.edit(NodeEdit::Lift(Erasure)),
+    ];
+    for way_on in ways_on {
+        let mut world = World::of_holder(Some("red"), |_| {});
+        share_lun(&mut world);
+        world.work(Verb::Delete, None);
+        assert_eq!(world.state(), ProvisionState::Available);
+        assert_eq!(world.deploy_for_nova("blue", None), [""; 0]);
+        assert!(
+            world.last_error().contains("serial number LUN"),
+            "{}",
+            world.last_error()
+        );
+        way_on(&mut world);
+        assert_eq!(world.work(Verb::Deploy, None), [WRITE]);
+    }
+}
+
+#[test]
+fn a_disk_that_the_erasure_of_a_deployment_passes_stops_it_despite_a_takeover() {
+    for takeover in (0..120).step_by(13) {
+        let mut world = World::of_holder(None, |_| {});
+        world.work(Verb::Delete, None);
+        world.agent.lsblk = r#"KNAME="sdb" RO="1""#;
+        assert_eq!(
+            world.deploy_for_nova("red", Some(takeover)),
+            [DELETE, ERASE]
+        );
+        assert_eq!(world.state(), ProvisionState::DeployFailed);
+        assert!(world.record().has_passed_disk() && world.last_error().contains("read-only"));
+    }
+}
+
+#[test]
+fn nova_is_not_offered_a_machine_with_a_passed_disk_despite_a_takeover() {
+    for takeover in (0..160).step_by(17) {
+        let mut world = World::of_holder(None, |_| {});
+        world.settings.provided.separation = Separation::WithNova;
+        share_lun(&mut world);
+        assert_eq!(world.work(Verb::Delete, Some(takeover)), [METADATA, ERASE]);
+        world.repair_cleaning();
+        assert_eq!(world.work(Verb::Provide, None), [""; 0]);
+        world.repair_cleaning();
+        world.agent.disks.pop();
+        assert_eq!(world.work(Verb::Provide, None), [METADATA]);
+        assert_eq!(world.state(), ProvisionState::Available);
     }
 }

@@ -290,7 +290,33 @@ fn only_manual_cleaning_deletes_hardware_raid() {
     );
     world.verb(Verb::Manage, json!({})).expect("accepted");
     world.cleans_by(&step);
+    world.send_heartbeat();
+    world.advance(MINUTE);
     assert!(world.operations().contains(&"delete volume"));
+}
+
+#[test]
+fn a_raid_step_starts_the_machine_only_into_the_ramdisk_unless_that_is_disabled() {
+    let step = json!({"interface": "raid", "step": "delete_configuration"});
+    for is_disabled in [false, true] {
+        let mut world = machine();
+        let config = object(json!({"logical_disks": [{"raid_level": "1", "size_gb": 100}]}));
+        world.act(vec![NodeChange::RaidConfig(config)]);
+        world.storage = vec![controller()];
+        world.task_is(TaskState::Waiting, true);
+        let arguments = json!({"clean_steps": [step], "disable_ramdisk": is_disabled});
+        world.verb(Verb::Clean, arguments).expect("accepted");
+        (0..300).for_each(|_| world.pass_second());
+        // An abort or power sync could interrupt the job in `clean wait`.
+        assert_eq!(world.state(), ProvisionState::Cleaning);
+        world.take_over_twice();
+        let operations = world.operations();
+        let count = |wanted| operations.iter().filter(|one| **one == wanted).count();
+        let is_boot_device = |one: &&BmcCommand| matches!(one, BmcCommand::SetBootDevice(_));
+        let boots = world.commands.iter().filter(is_boot_device).count();
+        let expected = (2, if is_disabled { 0 } else { 2 });
+        assert_eq!((count("power on"), boots), expected, "{operations:?}");
+    }
 }
 
 #[test]

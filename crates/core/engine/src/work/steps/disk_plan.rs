@@ -7,8 +7,9 @@ use crate::work::NodeView;
 use baton_model::command::NodeChange;
 use baton_model::disks::keys::{self, NextImage, OnlyDisk};
 use baton_model::disks::{APPLY_RAID, ArrayDeletion, CREATE_RAID, DELETE_RAID};
-use baton_model::disks::{DiskInventory, MachineDisks, RaidConfig, Target, Work};
+use baton_model::disks::{DiskInventory, MachineDisks, RaidConfig, RemoteUse, Target, Work};
 use baton_model::json::Json;
+use baton_model::level::Feature;
 use baton_model::machine::{AgentSteps, Flow};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{Progress, name};
@@ -28,8 +29,8 @@ pub(in crate::work) fn note_next_image(
     Some(NodeChange::InternalInfo(node.driver_internal_info.clone()))
 }
 
-/// Notes in `node` what the agent has `found`: its remote disks, and whether another holder's data
-/// has to be erased. Returns the changes that store this.
+/// Notes in `node` what the agent has `found`: which disks it has, and whether another holder's
+/// data has to be erased. Returns the changes that store this.
 ///
 /// # Errors
 /// Why no step may run.
@@ -39,18 +40,24 @@ pub(in crate::work) fn note_boot(
     flow: Flow,
     found: &AgentSteps,
 ) -> Result<Vec<NodeChange>, String> {
-    let mut changes = Vec::new();
-    if let Some(remote) = found.remote_disks.clone() {
-        let gets_image = flow == Flow::Deploy || node.expects_image();
-        let remote = remote.decide_kept(node, gets_image);
-        node.set_remote_disks(remote);
+    let level = view.context.level;
+    let mut changes = Vec::from_iter(erasure::note_local_disks(node, &found.inventory, level));
+    let decide_remote = |node: &mut NodeRecord, is_handover| {
+        let mut usage = RemoteUse::of(node, flow, is_handover);
+        usage.takes_unnamed |= !Feature::UnnamedRemoteDisks.is_in(level);
+        if let Some(remote) = found.remote_disks.clone() {
+            node.set_remote_disks(remote.decide_kept(node, usage));
+        }
+    };
+    if handover::is_first_list(node, flow) {
+        decide_remote(node, true);
+        if let Some(begun) = handover::due(NodeView { node, ..view }, flow, found)? {
+            node.begin_handover(begun);
+            changes.push(NodeChange::Handover(begun));
+        }
     }
-    if handover::is_first_list(node, flow)
-        && let Some(begun) = handover::due(NodeView { node, ..view }, flow, found)?
-    {
-        node.begin_handover(begun);
-        changes.push(NodeChange::Handover(begun));
-    }
+    let is_handover = node.holders().handover.is_some();
+    decide_remote(node, is_handover);
     if node.remote_disks() != view.node.remote_disks() {
         changes.push(NodeChange::RemoteDisks(node.remote_disks().into()));
     }
@@ -98,6 +105,7 @@ pub(in crate::work) fn fit_steps(
     let is_restricted = disks.restricts_raid_steps() && !has_controller;
     let is_automated = flow == Flow::Clean && !progress.is_explicit(node);
     let keeps_root = OnlyDisk::RootVolume.is_in_steps(&steps);
+    let mirror_disks_max = keys::mirror_disks_max(&steps);
     let kept = (node.describe_kept_disks()).filter(|_| node.keeps_remote_disk());
     let done = progress.index().unwrap_or_default().min(steps.len());
     for mut step in steps.split_off(done) {
@@ -106,6 +114,9 @@ pub(in crate::work) fn fit_steps(
             let which = kept.as_deref().unwrap_or("see skip_block_devices");
             runs = spare_kept_disks(node, &mut step, &disks, is_automated)
                 .map_err(|cause| format!("{cause}; {which}"))?;
+        }
+        if let Some(disks_max) = mirror_disks_max.filter(|_| runs && name(&step) == APPLY_RAID) {
+            disks.check_unnamed_mirror(disks_max)?;
         }
         steps.extend(runs.then_some(step));
     }
@@ -120,37 +131,47 @@ pub(in crate::work) fn fit_steps(
         let text = format!("No step writes to disks that another machine may use; {kept}.");
         changes.push(NodeChange::Warning(text.into()));
     }
-    if let Some(image) = NextImage::take_from(progress.info())
-        && flow == Flow::Clean
-        && !node.owes_strict_erasure()
-    {
-        check_next_image(image, &steps, &disks)?;
+    // Later boots check nothing, because the system is gone by then.
+    if let Some(image) = NextImage::take_from(progress.info()) {
+        NextImage::default().add_to(progress.info());
+        if flow == Flow::Clean && !node.owes_strict_erasure() {
+            check_next_image(node, image, &steps, found).map_err(|cause| {
+                format!(
+                    "nothing was erased, because {cause}. Then deploy again. Or take the former \
+                     system back with `baton adopt NAME` and `baton power reboot NAME`"
+                )
+            })?;
+        }
     }
     Ok((steps, changes))
 }
 
 /// Stops a cleaning before it erases a system for an image that cannot be written.
 fn check_next_image(
+    node: &NodeRecord,
     image: NextImage,
     steps: &[Value],
-    disks: &MachineDisks<'_>,
+    found: &AgentSteps,
 ) -> Result<(), String> {
+    // The deployment may take a remote disk that this cleaning keeps.
+    let mut node = node.clone();
+    if let Some(remote) = found.remote_disks.clone() {
+        node.set_remote_disks(remote.decide_kept(&node, RemoteUse::DEPLOYMENT));
+    }
+    let disks = MachineDisks::of(&node, &found.inventory);
     // The steps around an erasure bring no new volume, unless they create one that is gone.
     let changes_volumes = |step: &Value| {
-        let adds_none = name(step) == DELETE_RAID || disks.disk_inventory().may_have_array();
+        let adds_none = name(step) == DELETE_RAID || found.inventory.may_have_array();
         step["interface"] == "raid" && !(keys::is_added(step) && adds_none)
     };
-    if !image.checks_disk || steps.iter().any(changes_volumes) {
+    if steps.iter().any(changes_volumes) {
         return Ok(());
+    } else if let Some(disks_max) = image.mirror_disks_max {
+        disks.check_unnamed_mirror(disks_max)?;
     }
-    let work = Work::before_image(image.needed_bytes);
-    let plan = disks.disk_plan(work, &DiskInventory::default());
-    plan.stop.map_or(Ok(()), |stop| {
-        Err(format!(
-            "nothing was erased, because {stop}. Then deploy again. Or take the former system back \
-             with `baton adopt NAME` and `baton power reboot NAME`"
-        ))
-    })
+    let plan = |needs| disks.disk_plan(Work::before_image(needs), &DiskInventory::default());
+    let stop = image.needs.and_then(|needs| plan(needs).stop);
+    stop.map_or(Ok(()), |stop| Err(stop.to_string()))
 }
 
 /// Changes a step of the agent so that it leaves the kept and the skipped disks alone, and returns

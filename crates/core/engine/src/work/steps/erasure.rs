@@ -7,6 +7,7 @@ use baton_model::command::{NodeChange, by};
 use baton_model::disks::keys::{self, is_added};
 use baton_model::disks::{AgentErasure, ArrayDeletion, DiskInventory, ErasureRecord};
 use baton_model::disks::{CREATE_RAID, DELETE_RAID, ERASE_STEP, MachineDisks, RaidConfig};
+use baton_model::level::Feature;
 use baton_model::machine::{AgentSteps, Flow};
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
@@ -156,6 +157,18 @@ pub(in crate::work) fn remember(node: &NodeRecord, inventory: &DiskInventory) ->
         return Vec::new();
     }
     know(node, &MachineDisks::of(node, inventory))
+}
+
+/// Notes in `node` whether the agent has found no local disk, and returns the change for that.
+pub(in crate::work) fn note_local_disks(
+    node: &mut NodeRecord,
+    inventory: &DiskInventory,
+    level: u32,
+) -> Option<NodeChange> {
+    let has_none = MachineDisks::of(node, inventory).changed_lack_of_local_disks();
+    let has_none = has_none.filter(|_| Feature::CompleteHolders.is_in(level))?;
+    node.set_no_local_disk(has_none);
+    Some(NodeChange::NoLocalDisk(has_none))
 }
 
 /// Returns the changes before the first of a cleaning's `steps`.

@@ -2,8 +2,9 @@
 
 use crate::work::NodeView;
 use baton_model::command::NodeChange;
+use baton_model::disks::keys::{self, OnlyDisk};
 use baton_model::disks::{CleaningSteps, ERASE_PRIORITY, ERASE_STEP, Handover};
-use baton_model::disks::{MachineDisks, Occasion, Target, Work, keys::OnlyDisk};
+use baton_model::disks::{MachineDisks, Occasion, Target, Work};
 use baton_model::hardware::Provided;
 use baton_model::machine::{AgentSteps, Flow};
 use baton_model::node::protection::ProtectionKind;
@@ -75,7 +76,7 @@ pub(in crate::work) fn is_first_list(node: &NodeRecord, flow: Flow) -> bool {
 /// Returns the handover that a flow begins with, after the agent has `found` the disks.
 ///
 /// # Errors
-/// A deployment would give a project data that it must not erase.
+/// A project would get data that baton must not erase, or cannot.
 pub(in crate::work) fn due(
     view: NodeView<'_>,
     flow: Flow,
@@ -94,10 +95,45 @@ pub(in crate::work) fn due(
         provided.check_holder(node, may_erase)?;
     }
     let (occasion, separation) = (occasion(node, flow), provided.separation);
-    let returned = || occasion.returned_data(&MachineDisks::of(node, &found.inventory), separation);
+    let disks = MachineDisks::of(node, &found.inventory);
+    occasion.check_passed_disks(node, separation, |unerased| disks.cannot_erase(unerased))?;
+    let returned = || occasion.returned_data(&disks, separation);
     let holder = occasion.foreign_data(node, separation).or_else(returned);
     let is_added = !provided.cleaning.overwrites();
     Ok(holder.filter(|_| may_erase).map(|_| Handover { is_added }))
+}
+
+/// Checks the disks that the erasure of a deployment or an automated cleaning has passed, before
+/// any step that follows it.
+///
+/// # Errors
+/// Another holder would get the data of such a disk.
+pub(in crate::work) fn check_erasure(view: NodeView<'_>, flow: Flow) -> Result<(), String> {
+    let node = view.node;
+    if node.holders().unerased.is_empty() {
+        return Ok(());
+    }
+    let progress = Progress::of(node, flow);
+    let erases = |step: &Value| name(step) == ERASE_STEP || keys::is_added(step);
+    let has_erased = progress
+        .split()
+        .0
+        .iter()
+        .any(|step| name(step) == ERASE_STEP)
+        && !progress.running().is_some_and(erases)
+        && !progress.split().1.iter().any(erases);
+    let is_handed_on =
+        flow == Flow::Deploy || flow == Flow::Clean && !is_manual(node) && !node.retired;
+    let provided = provided(view.context.settings, node);
+    if !(has_erased && is_handed_on && provided.separates(node)) {
+        return Ok(());
+    }
+    // A deployment does not keep the record of its erasure.
+    let has_passed = |unerased: &_| match node.last_erasure() {
+        Some(record) => record.has_passed(unerased),
+        None => node.may_still_have(unerased),
+    };
+    occasion(node, flow).check_passed_disks(node, provided.separation, has_passed)
 }
 
 /// Returns the priorities of the node's automated cleaning.

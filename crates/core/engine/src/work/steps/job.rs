@@ -18,7 +18,7 @@ mod tasks;
 pub(super) use tasks::await_idle;
 
 use super::step::{Outcome, StepProgress, StepResult, StepRun, perform};
-use crate::work::{Action, Next, plan, shutdown};
+use crate::work::{Action, Next, agent, plan, shutdown};
 use baton_model::command::NodeChange;
 use baton_model::machine::{BmcCommand, Call, CallResponse, Controller, Job, TaskState};
 use baton_model::node::jobs::{self, CurrentJob, Jobs, PlannedJob, SentJob, Stage, Update};
@@ -112,7 +112,7 @@ impl JobRun<'_> {
                 Some(actions) => actions,
                 None => return Ok(Outcome::Pending(self.enter(Stage::Verify(sent)))),
             },
-            Stage::Start(_) => self.power(PowerRequest::On)?,
+            Stage::Start(_) => self.start()?,
             Stage::Verify(sent) => verify(current, &sent)?,
         })
     }
@@ -148,7 +148,7 @@ impl JobRun<'_> {
         if !self.has_progress() {
             // Controllers have no power while the machine is off.
             let mut actions = vec![await_idle(false)];
-            actions.extend(self.power(PowerRequest::On)?);
+            actions.extend(self.start()?);
             actions.push(Action::poll(Call::ReadStorage, READY_LIMIT));
             return perform(actions);
         }
@@ -249,6 +249,21 @@ impl JobRun<'_> {
         let mut actions = shutdown.map_or_else(Vec::new, |shutdown| vec![shutdown, recheck]);
         actions.extend(self.power(PowerRequest::Off)?);
         Ok(actions)
+    }
+
+    /// Returns the actions that switch the machine on. One that has run the ramdisk for a
+    /// RAID step boots it again, and not the system on its disks.
+    fn start(&self) -> Result<Vec<Action>, String> {
+        match Ramdisk::of(self.view.node).filter(|_| self.step["interface"] == "raid") {
+            Some(ramdisk) => {
+                let off = agent::boot_actions(self.view, &ramdisk)?;
+                Ok(vec![Action::IfPower {
+                    on: Vec::new(),
+                    off,
+                }])
+            }
+            None => self.power(PowerRequest::On),
+        }
     }
 
     fn power(&self, request: PowerRequest) -> Result<Vec<Action>, String> {

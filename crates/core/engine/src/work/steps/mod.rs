@@ -23,5 +23,7 @@ pub(crate) use dry_run::dry_run;
 pub(crate) use interruption::{defer_abort, has_begun, is_abort_pending, resume_error};
 pub(crate) use list::{automated, needs_agent_again, unlisted, with_offers};
 pub(crate) use request::boots_agent;
-pub(super) use request::{check, needs_long_limit, request_changes, runbook_steps};
+pub(super) use request::{
+    add_ramdisk_of_runbook, check, needs_long_limit, request_changes, runbook_steps,
+};
 pub(super) use step::{AnyStep, Outcome, RamdiskRole, StepResult, StepRun};

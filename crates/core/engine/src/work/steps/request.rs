@@ -3,15 +3,20 @@
 use super::catalog::{progress_keys, resolve, rows_named, uses_agent};
 use super::list;
 use super::step::StepRequest;
+use crate::work::NodeView;
 use baton_model::command::NodeChange;
-use baton_model::hardware::{Provided, RescueInterface};
+use baton_model::disks::keys::mark_in_ramdisk;
+use baton_model::hardware::{Provided, RescueInterface, Slot, Validation, validate};
 use baton_model::json::Json;
 use baton_model::machine::Flow;
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::provision::Verb;
+use baton_model::node::ramdisk::{BootMethod, boots_iso};
 use baton_model::node::record::NodeRecord;
-use baton_model::node::steps::{LESSEE, LESSEE_IS_AUTOMATIC, Progress, is_for_children, name};
-use baton_model::object::{Object, runbook};
+use baton_model::node::steps::{
+    DISABLE_RAMDISK, LESSEE, LESSEE_IS_AUTOMATIC, Progress, is_for_children, name,
+};
+use baton_model::object::{Kind, Object, runbook};
 use baton_model::settings::CleaningRunbooks;
 use serde_json::{Map, Value};
 use std::sync::Arc;
@@ -118,16 +123,47 @@ pub(crate) fn boots_agent(
     })
 }
 
+/// Lets the BMC's RAID steps of a cleaning boot the ramdisk, if the node has one.
+fn add_ramdisk(node: &NodeRecord, provided: Provided, steps: &mut [Value]) {
+    let has_ramdisk = uses_agent(node)
+        && BootMethod::of(node).is_some()
+        && validate(node, Slot::Boot, provided) == Validation::Good;
+    let is_of_bmc = |step: &Value| {
+        step["interface"] == "raid"
+            && resolve(node, Flow::Clean, step).is_some_and(|definition| definition.has_long_limit)
+    };
+    let of_bmc = steps
+        .iter_mut()
+        .filter(|step| has_ramdisk && is_of_bmc(step));
+    of_bmc.for_each(mark_in_ramdisk);
+}
+
+/// Like [`add_ramdisk`], for automated cleaning by a runbook. For a request, the API has checked
+/// the runbook and the ports.
+pub(in crate::work) fn add_ramdisk_of_runbook(view: NodeView<'_>, steps: &mut [Value]) {
+    let object = |kind| view.context.objects.iter().find(|one| one.kind == kind);
+    let can_boot = object(Kind::Port).is_some() || boots_iso(view.node);
+    let disables =
+        |runbook: &Arc<Object>| runbook.fields().get(DISABLE_RAMDISK) == Some(&Value::Bool(true));
+    if can_boot && !object(Kind::Runbook).is_some_and(disables) {
+        add_ramdisk(view.node, view.context.settings.provided, steps);
+    }
+}
+
 /// Returns the changes that a clean, deploy or service request stores, besides the transition of
 /// the provision state.
 pub(in crate::work) fn request_changes(
     node: &NodeRecord,
     verb: Verb,
     arguments: &Map<String, Value>,
+    provided: Provided,
 ) -> Vec<NodeChange> {
-    let Some((flow, steps)) = requested(node, verb, arguments) else {
+    let Some((flow, mut steps)) = requested(node, verb, arguments) else {
         return Vec::new();
     };
+    if flow == Flow::Clean && arguments.get(DISABLE_RAMDISK) != Some(&Value::Bool(true)) {
+        add_ramdisk(node, provided, &mut steps);
+    }
     let mut progress = Progress::of(node, flow);
     let lessee = arguments.get(LESSEE).and_then(Value::as_str);
     let lessee = lessee.filter(|_| node.lessee.is_none());

@@ -105,6 +105,8 @@ impl StepProgress for () {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(in crate::work) enum RamdiskRole {
     Unused,
+    /// The ramdisk only keeps the machine from starting the system on its disks.
+    Idle,
     /// The step boots the ramdisk for a deployment.
     Boot,
     /// The agent itself defines and runs the step.
@@ -120,7 +122,10 @@ pub(in crate::work) enum RamdiskRole {
 impl RamdiskRole {
     /// Whether the flow has to boot the agent and fetch its list of steps before the step begins.
     pub(in crate::work) const fn needs_agent(self) -> bool {
-        matches!(self, Self::Boot | Self::AgentStep | Self::AgentCommands)
+        matches!(
+            self,
+            Self::Idle | Self::Boot | Self::AgentStep | Self::AgentCommands
+        )
     }
 }
 

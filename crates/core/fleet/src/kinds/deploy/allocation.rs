@@ -1,6 +1,6 @@
-//! Machines that an allocation has claimed. A deployment takes one that the operator names.
+//! Machines that an allocation has claimed. A deployment takes one that the operator names alone.
 
-use crate::kinds::selector_names;
+use crate::kinds::selector_names_only;
 use baton_model::node::provision::ProvisionState::{DeployFailed, Error};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::Kind;
@@ -31,7 +31,7 @@ pub(super) fn has_instance(node: &NodeRecord, wanted: &Deployment) -> bool {
 /// Whether a node has an instance, apart from the claim of an allocation if the selector names it.
 #[must_use]
 pub fn is_in_use(node: &NodeRecord, select: &str) -> bool {
-    has_system(node) || node.has_instance() && !selector_names(select, node)
+    has_system(node) || node.has_instance() && !selector_names_only(select, node)
 }
 
 /// Whether a reinstallation has undeployed the node under its present allocation.
@@ -54,7 +54,7 @@ pub fn allocations(
     let taken = |node: &Arc<NodeRecord>| {
         let allocation = node.allocation_uuid?;
         let is_reinstalled = overwrites && (has_system(node) || is_between_images(state, node));
-        (is_reinstalled || selector_names(select, node)).then_some(allocation)
+        (is_reinstalled || selector_names_only(select, node)).then_some(allocation)
     };
     nodes.iter().filter_map(taken).collect()
 }

@@ -4,7 +4,7 @@ use super::finding::Finding;
 use super::hints::without_ended_instance;
 use baton_model::disks::keys::OnlyDisk;
 use baton_model::disks::{Device, Disk, DiskInventory, MachineDisks, NoSystemDisk, RaidConfig};
-use baton_model::disks::{Stop, Target, Work};
+use baton_model::disks::{ImageNeeds, LogicalDisk, Stop, Target, Work};
 use baton_model::hardware::root_device::choice::{Choice, Hints, describe, impossible};
 use baton_model::image_facts::CONFIG_DRIVE_BYTES;
 use baton_model::node::record::NodeRecord;
@@ -43,7 +43,9 @@ impl RootDisk {
             // The inspection can be older than the volumes.
             Choice::Unknown
         } else if is_from_agent(inspected) {
-            disks.disk_plan(Work::before_image(None), inspected).image
+            disks
+                .disk_plan(Work::before_image(ImageNeeds::default()), inspected)
+                .image
         } else {
             choice_by_bmc(node, hints.clone(), inspected)
         };
@@ -125,12 +127,25 @@ impl RootDisk {
     }
 
     /// Returns the disk of a machine that gets the volumes of `target` first.
-    pub(super) fn of_volumes(node: &NodeRecord, target: &RaidConfig) -> Self {
+    pub(super) fn of_volumes(
+        node: &NodeRecord,
+        target: &RaidConfig,
+        inspected: &DiskInventory,
+    ) -> Self {
         let root = target.root_volume();
         let hints = without_ended_instance(node).root_device_hints();
         let hints = hints.filter(|_| root.is_none());
         let text = match (root, &hints) {
-            (Some(root), _) => format!("the new RAID {} volume", root.raid_level()),
+            (Some(root), _) => {
+                let members = root
+                    .is_software
+                    .then(|| describe_members(root, &MachineDisks::of(node, inspected)));
+                format!(
+                    "the new RAID {} volume{}",
+                    root.raid_level(),
+                    members.unwrap_or_default()
+                )
+            }
             (None, Some(hints)) => format!("{}, after RAID: unknown", describe(hints)),
             (None, None) => "the smallest, after RAID: unknown".to_owned(),
         };
@@ -177,6 +192,18 @@ fn choice_by_bmc<'a>(
     match inspected.image_disk(hints.as_ref()) {
         Choice::Disk(_) if !is_complete => Choice::Unknown,
         choice => choice,
+    }
+}
+
+/// Names the disks of a new software RAID.
+fn describe_members(volume: &LogicalDisk, disks: &MachineDisks<'_>) -> String {
+    if !volume.members.is_empty() {
+        let members = Vec::from_iter(volume.members.iter().map(describe));
+        return format!(" on {}", members.join(", "));
+    }
+    match disks.unnamed_members()[..] {
+        [first, second] => format!(" on all disks, at the inspection {first} and {second}"),
+        _ => " on all disks".to_owned(),
     }
 }
 

@@ -6,8 +6,8 @@ use super::finding::Finding;
 use super::network::Network;
 use super::raid::{self, Arrays};
 use super::{first_boot, fit, keep_data};
-use baton_model::disks::keys::{NextImage, OnlyDisk};
-use baton_model::disks::{DiskInventory, RaidConfig};
+use baton_model::disks::keys::{NextImage, OnlyDisk, write_image_step};
+use baton_model::disks::{DiskInventory, ImageNeeds, MachineDisks, RaidConfig, RemoteUse};
 use baton_model::node::record::NodeRecord;
 use baton_model::rollout::Deployment;
 use baton_model::state::ClusterState;
@@ -26,6 +26,8 @@ pub(super) struct Plan {
     pub(super) volumes: Option<RaidConfig>,
     /// The disk that `--raid` would write, if that option decides on the disk.
     pub(super) disk_with_raid: Option<String>,
+    /// Set if `--raid` creates a software mirror that names no disks.
+    mirror_disks_max: Option<u64>,
     arrays: Arrays,
     keeps_data: bool,
 }
@@ -57,13 +59,13 @@ impl Plan {
             Value::Null
         });
         let inspected = DiskInventory::of(&inventory);
-        let node = &node.with_expected_remote_disks(state, &inspected, true);
+        let node = &node.with_expected_remote_disks(state, &inspected, RemoteUse::DEPLOYMENT);
 
         let volumes = raid::wanted(node, arrays).filter(|_| !wanted.keeps_data);
         let created = volumes.as_ref().filter(|_| wanted.raid);
         let keeps_root_volume = !wanted.keeps_data && raid::keeps_root_volume(node, arrays);
         let raid_disk = match &volumes {
-            Some(volumes) => Some(RootDisk::of_volumes(node, volumes)),
+            Some(volumes) => Some(RootDisk::of_volumes(node, volumes, &inspected)),
             None => keeps_root_volume.then(RootDisk::of_root_volume),
         };
         let disk_with_raid = raid_disk.as_ref().map(|disk| disk.text.clone());
@@ -99,11 +101,23 @@ impl Plan {
                 "`--raid` deletes all its software RAID, also an array that its system has created; `--keep-data` keeps those",
             ));
         }
+        let mirror_disks_max = raid::mirror_disks_max(node);
+        let of_new_mirror = mirror_disks_max.filter(|_| created.is_some());
         if wanted.keeps_data {
-            steps = Some(vec![OnlyDisk::System.write_image_step()]);
+            steps = Some(vec![write_image_step(Some(OnlyDisk::System), None)]);
             findings.extend(keep_data::findings(state, node));
         } else if wanted.raid && keeps_root_volume {
-            steps = Some(raid::root_volume_steps(node));
+            let write = write_image_step(Some(OnlyDisk::RootVolume), mirror_disks_max);
+            steps = Some([raid::renewal_steps(node), vec![write]].concat());
+        } else if let Some((steps, disks_max)) = steps.as_mut().zip(of_new_mirror) {
+            steps.push(write_image_step(None, of_new_mirror));
+            let checked = MachineDisks::of(node, &inspected).check_unnamed_mirror(disks_max);
+            let cause = "its inspected disks are too many for `--raid`, which then fails, and creates no mirror";
+            findings.extend(
+                checked
+                    .err()
+                    .map(|detail| Finding::doubt(cause).with(detail)),
+            );
         }
         arguments.extend(steps.map(|steps| ("deploy_steps".into(), steps.into())));
         Self {
@@ -113,27 +127,27 @@ impl Plan {
             findings,
             volumes,
             disk_with_raid,
+            mirror_disks_max: of_new_mirror,
             arrays,
             keeps_data: wanted.keeps_data,
         }
     }
 
-    /// Returns the arguments of a request whose cleaning erases a system. With them, it first
-    /// checks that the image can be written, unless a RAID step decides on its disk.
+    /// Returns the arguments of a request that begins a cleaning. Before it erases a system, that
+    /// cleaning checks that the image can be written.
     pub(super) fn cleaning_arguments(
         &self,
         node: &NodeRecord,
         wanted: &Deployment,
     ) -> Map<String, Value> {
         let has_system = super::has_system(node) || node.has_intact_system;
+        let has_raid_step = wanted.raid && self.disk_with_raid.is_some();
         let image = NextImage {
-            checks_disk: has_system && !(wanted.raid && self.disk_with_raid.is_some()),
-            needed_bytes: wanted.facts.bytes_with_drive(),
+            needs: (has_system && !has_raid_step).then(|| ImageNeeds::from(&wanted.facts)),
+            mirror_disks_max: self.mirror_disks_max.filter(|_| has_system),
         };
         let mut arguments = Map::new();
-        if has_system || !node.holders().is_empty() {
-            image.add_to(&mut arguments);
-        }
+        image.add_to(&mut arguments);
         arguments
     }
 

@@ -1,7 +1,6 @@
 //! Creates the RAID volumes of `target_raid_config` in a deployment, before the image is written.
 
 use super::hints::hints_name_array;
-use baton_model::disks::keys::OnlyDisk;
 use baton_model::disks::{Device, Effect, Fate, LogicalDisk, RaidConfig};
 use baton_model::hardware::{Provided, RaidInterface};
 use baton_model::machine::{BootMode, Controller};
@@ -87,13 +86,24 @@ pub(super) fn keeps_root_volume(node: &NodeRecord, arrays: Arrays) -> bool {
         && !hints_name_array(node)
 }
 
-/// Returns `deploy_steps` that write the image to the existing root volume. The conductor runs
-/// their RAID step only if the agent finds no array, as after the replacement of all members.
-pub(super) fn root_volume_steps(node: &NodeRecord) -> Vec<Value> {
+/// Returns the RAID step of a deployment to the existing root volume. The conductor runs it only if
+/// the agent finds no array, as after the replacement of all members.
+pub(super) fn renewal_steps(node: &NodeRecord) -> Vec<Value> {
     let renewal = renewable(node).and_then(|wanted| steps(node, &wanted).ok());
-    let mut all = renewal.unwrap_or_default();
-    all.push(OnlyDisk::RootVolume.write_image_step());
-    all
+    renewal.unwrap_or_default()
+}
+
+/// Returns how many disks a software mirror of `target_raid_config` may take without naming them:
+/// two, or as many as the machine's mirror has. The agent gives it all disks, also those with data.
+pub(super) fn mirror_disks_max(node: &NodeRecord) -> Option<u64> {
+    let widths = |config| {
+        let volumes = RaidConfig::of(config).volumes.into_iter();
+        let mirrors = volumes.filter(|volume| volume.is_software && volume.is_mirror());
+        Vec::from_iter(mirrors.map(|mirror| mirror.members.len() as u64))
+    };
+    let made = widths(&node.raid_config);
+    let has_limit = widths(&node.target_raid_config).contains(&0) && !made.contains(&0);
+    has_limit.then(|| made.into_iter().fold(2, u64::max))
 }
 
 /// Returns `deploy_steps` for the provision request, which create the `wanted` volumes.

@@ -12,10 +12,12 @@
 use super::finding::Finding;
 use super::first_boot::host_name_of;
 use super::network::Network;
+use crate::kind::Failure;
 use baton_model::ids::NodeId;
 use baton_model::nic;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::cluster::{ClusterReport, HostFacts};
+use baton_model::rollout::Deployment;
 use baton_model::state::ClusterState;
 use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, SocketAddr};
@@ -58,20 +60,23 @@ impl ConductorHosts {
         &self,
         state: &ClusterState,
         cards: &BTreeMap<NodeId, Vec<Box<str>>>,
-    ) -> BTreeMap<NodeId, &str> {
-        let reported = self
-            .0
-            .iter()
-            .flat_map(|(name, facts)| facts.macs.iter().map(move |mac| (text_of(*mac), &**name)));
-        let found = reported.filter_map(|(mac, name)| {
-            let mut listing = cards
-                .iter()
-                .filter(|(_, all)| all.iter().any(|one| **one == mac));
+    ) -> BTreeMap<NodeId, Box<str>> {
+        let found = self.mac_addresses().into_iter().filter_map(|(mac, name)| {
+            let mut listing = cards.iter().filter(|(_, all)| all.contains(&mac));
             let (node, _) = listing.next()?;
             let is_shared = listing.next().is_some() || nic::node_of(state, &mac).is_some();
             (!is_shared).then_some((*node, name))
         });
         found.collect()
+    }
+
+    /// Returns the MAC addresses of all hosts, each with the name of its conductor.
+    #[must_use]
+    pub fn mac_addresses(&self) -> Vec<(Box<str>, Box<str>)> {
+        let of_host = |(name, facts): &(Box<str>, HostFacts)| {
+            Vec::from_iter((facts.macs.iter()).map(|mac| (text_of(*mac).into(), name.clone())))
+        };
+        self.0.iter().flat_map(of_host).collect()
     }
 
     fn with(&self, ip: IpAddr) -> Option<&str> {
@@ -81,6 +86,21 @@ impl ConductorHosts {
             .find(|(_, facts)| facts.addresses.contains(&ip));
         found.map(|(name, _)| &**name)
     }
+}
+
+/// Leaves a machine alone whose inspection has shown that it is the host of a conductor.
+pub(super) fn check_host(
+    state: &ClusterState,
+    node: &NodeRecord,
+    wanted: &Deployment,
+) -> Result<(), Failure> {
+    let is_own = |mac: &str| nic::node_of(state, mac).is_some_and(|owner| owner.id == node.id);
+    let found = wanted.spared_hosts.iter().find(|(mac, _)| is_own(mac));
+    found.map_or(Ok(()), |(_, conductor)| {
+        Err(Failure::skipped(format!(
+            "it is the host of the conductor {conductor}, and is left out unless you name it alone. Its inspection has stopped that conductor; `baton power reboot NAME` starts it"
+        )))
+    })
 }
 
 fn text_of(mac: [u8; 6]) -> String {

@@ -111,3 +111,23 @@ fn no_deployment_cleans_or_chooses_a_disk_where_data_was_to_be_kept() {
         );
     }
 }
+
+#[test]
+fn a_machine_whose_inspection_shows_the_card_of_a_conductor_is_left_out() {
+    let mac = "00:00:5e:00:53:01";
+    let port = Object {
+        node: Some(NODE),
+        body: to_json(&json!({"address": mac})).into(),
+        ..Object::new(Kind::Port, Uuid::from_u128(99), WallMs(0))
+    };
+    let stored = [Stored::Node(node().into()), Stored::Object(port.into())];
+    let state = ClusterState::restore(stored);
+    for (card, is_left_out) in [(mac, true), ("00:00:5e:00:53:02", false)] {
+        let wanted = Deployment {
+            spared_hosts: vec![(card.into(), "c1".into())],
+            ..Deployment::default()
+        };
+        let checked = super::site::check_host(&state, &node(), &wanted);
+        assert_eq!(checked.is_err(), is_left_out);
+    }
+}

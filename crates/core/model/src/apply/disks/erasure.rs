@@ -21,6 +21,7 @@ impl NodeRecord {
         let is_owed = owed.is_some();
         self.edit_disks(|disks| {
             disks.skips_next_erasure = is_owed;
+            disks.holders.is_adopted &= !is_owed || disks.holders.handover.is_some();
             disks.holders.follow_erasure(&erasure);
             let user = holder.or_else(|| disks.requester.clone());
             disks.erasure = Some(ErasureRecord {

@@ -1,11 +1,13 @@
 //! Follows whose data the disks of a machine hold (ADR 80).
 
 use super::copies;
-use crate::disks::{Disk, ErasureRecord, Handover, Holder, Holders, Unerased, UnerasedDisk};
+use crate::disks::{Disk, ErasureRecord, Handover, Holder, Holders, Instances};
+use crate::disks::{Unerased, UnerasedDisk};
 use crate::hardware::DeployInterface;
 use crate::machine::Flow;
+use crate::node::held::HoldReason;
 use crate::node::protection::ProtectionKind;
-use crate::node::provision::ProvisionState::{Available, DeployFailed};
+use crate::node::provision::ProvisionState::{Adopting, Available, DeployFailed};
 use crate::node::record::NodeRecord;
 use crate::node::steps::LESSEE_IS_AUTOMATIC;
 use serde_json::Value;
@@ -50,15 +52,48 @@ impl Holder {
     }
 }
 
-/// Whether an instance of the node is installed on its disks.
-fn uses_disks(node: &NodeRecord) -> bool {
-    node.interfaces.deploy != DeployInterface::Fake && !copies::is_live(node)
+/// Whether an instance of the node leaves its holder. A live one does from feature level 10 on.
+fn leaves_holder(node: &NodeRecord, is_level_10: bool) -> bool {
+    node.interfaces.deploy != DeployInterface::Fake && (is_level_10 || !copies::is_live(node))
+}
+
+/// Whether the node has an instance whose deployment would have recorded its disk.
+fn lacks_recorded_disk(node: &NodeRecord) -> bool {
+    node.runs_image()
+        && leaves_holder(node, false)
+        && node.interfaces.deploy != DeployInterface::CustomAgent
+        && node.system_disk().is_none()
+}
+
+/// Whether the node's deploy step can write an instance's data. From feature level 10 on, that
+/// includes the steps of a site's own agent.
+fn writes_instance(node: &NodeRecord, is_level_10: bool) -> bool {
+    let step = copies::step_name(&node.deploy_step.to_map().into());
+    let is_custom = node.interfaces.deploy == DeployInterface::CustomAgent
+        && !["", "deploy.deploy", "deploy.erase_devices"].contains(&step.as_str());
+    copies::installs_system(node) || is_level_10 && is_custom
 }
 
 impl Holders {
     /// Returns the present holder and the former ones, the newest first.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Holder> {
         self.instance.iter().chain(self.former.iter().rev())
+    }
+
+    fn add_operator(&mut self) {
+        if !self.former.contains(&Holder::Operator) {
+            self.former.insert(0, Holder::Operator);
+        }
+    }
+
+    /// Gives the operator the data of a machine that has neither a holder nor an erasure on record.
+    pub(crate) fn complete(&mut self, node: &NodeRecord) {
+        if !self.is_complete && leaves_holder(node, true) {
+            self.is_complete = true;
+            if self.all().next().is_none() && node.last_erasure().is_none() {
+                self.add_operator();
+            }
+        }
     }
 
     fn end_instance(&mut self) {
@@ -146,13 +181,34 @@ impl Holders {
 impl NodeRecord {
     /// Like [`Self::holders`], with an instance from before an upgrade or an import. It belongs to
     /// its present project.
-    pub(crate) fn present_holders(&self) -> Holders {
+    pub(crate) fn holders_with_instance(&self, is_level_10: bool) -> Holders {
         let mut holders = self.holders().clone();
         let has_failed = self.provision_state == DeployFailed && self.system_disk().is_some();
-        if holders.instance.is_none() && (self.runs_image() || has_failed) && uses_disks(self) {
+        let has_instance = (self.runs_image() || has_failed) && leaves_holder(self, is_level_10);
+        if holders.instance.is_none() && has_instance {
             (holders.instance, holders.has_run) = (Some(Holder::of(self)), true);
         }
         holders
+    }
+
+    /// Notes that a machine which has had no instance holds none of the operator's data.
+    pub(crate) fn forget_unknown_data(&mut self) {
+        if self.instances() == Instances::Never {
+            self.edit_disks(|disks| {
+                disks.holders.is_complete = true;
+                (disks.holders.former).retain(|holder| *holder != Holder::Operator);
+            });
+        }
+    }
+
+    /// Stores a new value of `has_no_local_disk`. A disk that appears later can have any data.
+    pub fn set_no_local_disk(&mut self, has_none: bool) {
+        self.edit_disks(|disks| disks.has_no_local_disk = has_none);
+        if has_none {
+            self.forget_unknown_data();
+        } else {
+            self.edit_disks(|disks| disks.holders.add_operator());
+        }
     }
 
     /// Begins a handover. In a deployment, the protection would refuse the steps.
@@ -174,25 +230,43 @@ impl NodeRecord {
         });
     }
 
-    /// Updates the holders after the record has changed from `old`. With `keeps_project`, a running
-    /// instance moves only to another project: a lease can end before its instance.
-    pub(crate) fn follow_holders(&mut self, old: &Self, keeps_project: bool) {
+    /// Updates the holders after the record has changed from `old`.
+    pub(crate) fn follow_holders(&mut self, old: &Self, is_level_10: bool) {
         let (mut holders, state) = (self.holders().clone(), self.provision_state);
         if old.holders().instance.is_none() && holders.instance.is_none() {
-            let before = old.present_holders();
+            let before = old.holders_with_instance(is_level_10);
             (holders.instance, holders.has_run) = (before.instance, before.has_run);
         }
+        if is_level_10 {
+            // Before this level, only the lack of a recorded disk shows an adoption.
+            holders.is_adopted |= old.provision_state == Adopting && self.runs_image()
+                || !holders.is_complete && lacks_recorded_disk(old);
+            // A deployment or an adoption ends the record of an erasure.
+            holders.complete(if old.last_erasure().is_some() {
+                old
+            } else {
+                self
+            });
+            if old.is_held_for(HoldReason::Restore) || old.is_protected_by(ProtectionKind::Restore)
+            {
+                holders.add_operator();
+            }
+        }
+        let leaves_holder = leaves_holder(self, is_level_10);
         let is_deploying = self.is_deploying();
         let is_reassigned = (&old.owner, &old.lessee) != (&self.owner, &self.lessee);
         let is_changed = is_reassigned
             || state != old.provision_state
             || old.instance_info != self.instance_info;
-        let begins_to_write =
-            || old.deploy_step != self.deploy_step && copies::installs_system(self);
+        let begins_to_write = || {
+            copies::is_live(self)
+                || old.deploy_step != self.deploy_step && writes_instance(self, is_level_10)
+        };
+        // A lease can end before its instance.
+        let stays = is_level_10 && holders.has_run && Holder::of(self) == Holder::Operator;
         if self.runs_image() || is_deploying && old.runs_image() {
             // A running instance takes its data to another project.
-            let stays = keeps_project && holders.has_run && Holder::of(self) == Holder::Operator;
-            if is_changed && uses_disks(self) && !stays {
+            if is_changed && leaves_holder && !stays {
                 // So it does with what earlier instances of its holder have left.
                 let moved = holders
                     .instance
@@ -202,10 +276,14 @@ impl NodeRecord {
                     .former
                     .retain(|former| Some(former) != moved.as_ref());
                 (holders.instance, holders.has_run) = (Some(Holder::of(self)), true);
+                // An adopted system is the data that the machine has come with.
+                if is_level_10 && old.provision_state == Adopting {
+                    holders.former.retain(|former| *former != Holder::Operator);
+                }
             }
-        } else if is_deploying && begins_to_write() && uses_disks(self) {
+        } else if is_deploying && begins_to_write() && leaves_holder {
             let holder = Some(Holder::of(self));
-            if holders.instance != holder {
+            if holders.instance != holder && !stays {
                 holders.end_instance();
                 holders.instance = holder;
             }

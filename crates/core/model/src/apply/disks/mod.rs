@@ -39,7 +39,7 @@ impl Entry<'_> {
             record.follow_known_disks(old);
         }
         if self.state.has(Feature::Holders) {
-            record.follow_holders(old, self.state.has(Feature::KeptHolders));
+            record.follow_holders(old, self.state.has(Feature::CompleteHolders));
         }
     }
 }

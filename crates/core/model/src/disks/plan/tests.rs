@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::disks::tests::counted;
-use crate::disks::{RaidConfig, RemoteDisks, SystemDisk};
+use crate::disks::{ImageNeeds, RaidConfig, RemoteDisks, RemoteUse, SystemDisk};
 use crate::ids::{NodeId, WallMs};
 use crate::json::Json;
 use crate::machine::Flow;
@@ -65,6 +65,7 @@ fn outcome_on(node: &NodeRecord, work: Work, today: &DiskInventory, inspected: &
         (Some(Stop::Remote(_)), _) => "remote".to_owned(),
         (Some(Stop::SkippedArray(_)), _) => "skipped array".to_owned(),
         (Some(Stop::TooSmall(..)), _) => "too small".to_owned(),
+        (Some(Stop::OtherSectors(..)), _) => "other sectors".to_owned(),
         (None, Choice::Disk(disk)) if plan.names_image_disk => disk.path().replace("/dev/", ""),
         (None, _) => "agent".to_owned(),
     }
@@ -85,6 +86,7 @@ fn a_rebuild_writes_only_the_recorded_disk_unless_a_new_hint_names_another() {
         json!({"name": "/dev/sdb"}),
     ];
     let [data, size] = [json!({"serial": "B"}), json!({"size": 9})];
+    let pattern = json!({"name": "<in> /dev/sd"});
     let (same, swapped) = ("sda:A:9 sdb:B:9", "sda:B:9 sdb:A:9");
     for (former, hints, today, expected) in [
         (Some(&none), &none, swapped, "sdb"),
@@ -102,6 +104,9 @@ fn a_rebuild_writes_only_the_recorded_disk_unless_a_new_hint_names_another() {
         (Some(&none), &none, "sda:B:9", "uncertain"),
         (Some(&size), &size, "sda:B:9", "uncertain"),
         (Some(&none), &data, "sda:B:9", "agent"),
+        (Some(&none), &first, "sda:B:9", "agent"),
+        (Some(&none), &size, "sda:B:9", "uncertain"),
+        (Some(&none), &pattern, "sda:B:9", "uncertain"),
         (Some(&none), &none, "", "agent"),
     ] {
         let mut node = node(1, former.unwrap_or(&none));
@@ -249,7 +254,10 @@ fn only_a_mismatch_that_lasts_until_the_next_boot_stops_a_cleaning() {
         (json!({"serial": "SSD_B"}), 1, today, "agent"),
         (json!({"serial": "TYPO"}), 1, "", "agent"),
     ] {
-        let work = Work::before_image(Some(gib << 30));
+        let work = Work::before_image(ImageNeeds {
+            bytes: Some(gib << 30),
+            sector_bytes: None,
+        });
         assert_eq!(
             outcome(&node(1, &hints), work, today, ""),
             expected,
@@ -267,11 +275,17 @@ fn booted(hints: &Value, instances: Instances, today: &str) -> NodeRecord {
 
 fn after_boot(mut own: NodeRecord, today: &str) -> NodeRecord {
     let mut other = node(2, &json!({}));
-    other.set_remote_disks(RemoteDisks::of(&inventory("sdx:LS:5")).decide_kept(&other, false));
+    other.set_remote_disks(
+        RemoteDisks::of(&inventory("sdx:LS:5")).decide_kept(&other, RemoteUse::DEPLOYMENT),
+    );
     let state = ClusterState::restore([Stored::Node(Arc::new(other))]);
     let remote = RemoteDisks::of_boot(&state, &own, &inventory(today)).unwrap();
     let gets_image = own.is_deploying() || own.expects_image();
-    own.set_remote_disks(remote.decide_kept(&own, gets_image));
+    let usage = RemoteUse {
+        takes_unnamed: true,
+        gets_image,
+    };
+    own.set_remote_disks(remote.decide_kept(&own, usage));
     own
 }
 
@@ -357,7 +371,11 @@ fn a_preview_does_not_promise_to_keep_a_lun_that_can_get_the_image() {
     let cleaned = after_boot(own, "sda:A:9 sdb:L1:5");
     for (gets_image, expected) in [(true, ""), (false, "sdb")] {
         let state = ClusterState::default();
-        let node = cleaned.with_expected_remote_disks(&state, &inventory(""), gets_image);
+        let usage = RemoteUse {
+            takes_unnamed: true,
+            gets_image,
+        };
+        let node = cleaned.with_expected_remote_disks(&state, &inventory(""), usage);
         assert_eq!(kept(&node), expected);
     }
 }
@@ -377,7 +395,7 @@ fn an_inspection_from_before_the_upgrade_shows_a_shared_disk() {
     ]);
     let today = inventory("sda:A:9 sdb:LS:5 sdc:L1:5");
     let remote = RemoteDisks::of_boot(&state, &own, &today).unwrap();
-    own.set_remote_disks(remote.decide_kept(&own, true));
+    own.set_remote_disks(remote.decide_kept(&own, RemoteUse::DEPLOYMENT));
     assert_eq!(kept(&own), "sdb");
 }
 
@@ -390,7 +408,7 @@ fn without_an_inventory_the_last_inspection_shows_the_remote_disks() {
     };
     let state = ClusterState::restore([Stored::Object(inspection.into())]);
     let remote = RemoteDisks::of_boot(&state, &own, &inventory("")).unwrap();
-    own.set_remote_disks(remote.decide_kept(&own, false));
+    own.set_remote_disks(remote.decide_kept(&own, RemoteUse::DEPLOYMENT));
     let skipped = MachineDisks::of(&own, &inventory("")).added_skip_hints();
     assert_eq!(json!(skipped), json!([{"serial": "LS"}]));
     assert_eq!(RemoteDisks::of_boot(&state, &own, &inventory("")), None);
@@ -593,5 +611,92 @@ fn without_a_hint_or_a_system_the_image_goes_to_the_root_volume() {
         node.edit_disks(|disks| disks.instances = Instances::Present);
         let found = outcome(&node, work(Target::Usual), &today, "");
         assert_eq!(found, "uncertain", "no disk is recorded as its replacement");
+    }
+}
+
+#[test]
+fn a_cleaning_takes_only_a_named_lun_and_a_handover_none_of_an_adopted_instance() {
+    let (none, named) = (json!({}), json!({"serial": "L1"}));
+    let (beside, alone) = ("sda:A:9 sdb:L1:5", "sdb:L1:5");
+    for (hints, today, instances, is_adopted, is_handover, expected) in [
+        (&none, beside, Instances::Former, false, false, "sdb"),
+        (&named, beside, Instances::Former, true, false, ""),
+        (&none, beside, Instances::Former, false, true, ""),
+        (&none, beside, Instances::Former, true, true, "sdb"),
+        (&none, alone, Instances::Former, true, true, "sdb"),
+        (&none, alone, Instances::Never, false, false, "sdb"),
+        (&none, alone, Instances::Never, false, true, "sdb"),
+    ] {
+        let mut node = node(1, hints);
+        node.provision_state = ProvisionState::CleanWait;
+        node.edit_disks(|disks| {
+            (disks.instances, disks.holders.is_adopted) = (instances, is_adopted)
+        });
+        let usage = RemoteUse::of(&node, Flow::Clean, is_handover);
+        node.set_remote_disks(RemoteDisks::of(&inventory(today)).decide_kept(&node, usage));
+        assert_eq!(
+            kept(&node),
+            expected,
+            "{hints} {today} {is_adopted} {is_handover}"
+        );
+    }
+}
+
+#[test]
+fn a_hint_by_model_shows_an_unrecorded_system_only_on_one_of_several_disks() {
+    for (hints, models, expected) in [
+        (json!({"model": "BOSS"}), "HDD BOSS HDD", "sdb"),
+        (json!({"model": "BOSS"}), "BOSS BOSS HDD", "uncertain"),
+        (json!({"model": "BOSS"}), "BOSS", "uncertain"),
+        (json!({"model": "BOSS"}), "HDD HDD", "uncertain"),
+        (
+            json!({"model": "HDD", "name": "/dev/sda"}),
+            "HDD HDD BOSS",
+            "uncertain",
+        ),
+        (json!({"name": "/dev/sdb"}), "HDD BOSS", "unrecorded"),
+    ] {
+        let disk = |(model, letter)| json!({"name": format!("/dev/sd{letter}"), "model": model, "size": 9_u64 << 30});
+        let today = DiskInventory::of_list(&models.split(' ').zip('a'..).map(disk).collect());
+        let work = work(Target::Only(OnlyDisk::System));
+        assert_eq!(
+            outcome_on(&node(1, &hints), work, &today, ""),
+            expected,
+            "{hints} {models}"
+        );
+    }
+}
+
+#[test]
+fn only_known_sectors_of_another_size_stop_the_work() {
+    for (hints, image, sectors, expected) in [
+        (json!({}), Some(512), json!([4096, 512]), "other sectors"),
+        (json!({}), Some(4096), json!([4096, 512]), "agent"),
+        (json!({}), None, json!([4096, 512]), "agent"),
+        (json!({}), Some(512), json!([null, 4096]), "agent"),
+        // Either disk can have this name at the next boot.
+        (
+            json!({"name": "/dev/sda"}),
+            Some(512),
+            json!([512, 4096]),
+            "agent",
+        ),
+        (
+            json!({"name": "/dev/sda"}),
+            Some(512),
+            json!([4096, 4096]),
+            "other sectors",
+        ),
+    ] {
+        let mut today = document("sda:A:9 sdb:B:20");
+        for at in 0..2 {
+            today["disks"][at]["logical_sectors"] = sectors[at].clone();
+        }
+        let work = Work::before_image(ImageNeeds {
+            bytes: None,
+            sector_bytes: image,
+        });
+        let found = outcome_on(&node(1, &hints), work, &DiskInventory::of(&today), "");
+        assert_eq!(found, expected, "{hints} {image:?} {sectors}");
     }
 }

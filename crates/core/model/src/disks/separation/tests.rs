@@ -44,6 +44,7 @@ fn active(lessee: &str) -> NodeRecord {
     let mut node = NodeRecord::default();
     node.interfaces.deploy = DeployInterface::Direct;
     node.provision_state = Available;
+    node.forget_unknown_data();
     lend(&mut node, lessee);
     know(&mut node, "AB");
     enter(&mut node, &[Deploying, Active]);
@@ -89,15 +90,168 @@ fn data_is_in_the_way_after_a_project_and_before_another_holder() {
 }
 
 #[test]
-fn fake_and_live_instances_leave_no_data() {
-    for deploy in [DeployInterface::Fake, DeployInterface::Ramdisk] {
+fn each_instance_but_a_fake_one_leaves_its_holder() {
+    for (deploy, end, leaves_holder) in [
+        (DeployInterface::Fake, Active, false),
+        (DeployInterface::Ramdisk, Active, true),
+        (DeployInterface::Ramdisk, DeployFailed, true),
+    ] {
         let mut node = NodeRecord::default();
         (node.interfaces.deploy, node.lessee) = (deploy, Some("red".into()));
-        enter(
-            &mut node,
-            &[Available, Deploying, Active, Deleting, Cleaning],
+        enter(&mut node, &[Available, Deploying, end, Deleting, Cleaning]);
+        assert_eq!(Provided::default().owes_erasure(&node), leaves_holder);
+        assert_eq!(node.holders().is_empty(), !leaves_holder);
+    }
+}
+
+/// Returns a free node of the project `red` as an earlier version has left it.
+fn without_holders() -> NodeRecord {
+    let mut node = NodeRecord::default();
+    node.interfaces.deploy = DeployInterface::Direct;
+    (node.provision_state, node.lessee) = (Available, Some("red".into()));
+    node
+}
+
+#[test]
+fn only_an_erasure_an_import_or_the_lack_of_disks_shows_that_a_machine_has_no_data() {
+    type Change = fn(&mut NodeRecord);
+    let erased = |node: &mut NodeRecord| {
+        let (record, _) = ErasureRecord::of(node, &AgentErasure::default(), true);
+        node.edit_disks(|disks| disks.erasure = Some(record));
+    };
+    let restored = |node: &mut NodeRecord| {
+        node.forget_unknown_data();
+        node.protect(ProtectionKind::Restore, None);
+        change(node, |node| node.lift(|_| true));
+    };
+    let with_late_disk = |node: &mut NodeRecord| {
+        node.set_no_local_disk(true);
+        node.set_no_local_disk(false);
+    };
+    let cases: [(Change, bool); 6] = [
+        (|_| {}, true),
+        (erased, false),
+        (NodeRecord::forget_unknown_data, false),
+        (|node| node.set_no_local_disk(true), false),
+        (with_late_disk, true),
+        (restored, true),
+    ];
+    for (number, (edit, has_data)) in cases.into_iter().enumerate() {
+        let mut node = without_holders();
+        edit(&mut node);
+        let foreign = |node: &NodeRecord| Deployment.foreign_data(node, Separation::On);
+        let expected = has_data.then_some(Holder::Operator);
+        assert_eq!(foreign(&node), expected, "{number}");
+        assert!(
+            !node.holders().is_reassigned,
+            "an upgrade starts no erasure"
         );
-        assert!(node.holders().is_empty());
+        change(&mut node, |node| {
+            node.provision_state = Deploying;
+            node.edit_disks(|disks| disks.erasure = None);
+        });
+        assert_eq!(foreign(&node), expected, "{number} in a deployment");
+    }
+}
+
+#[test]
+fn an_adopted_instance_takes_the_data_that_the_machine_has_come_with() {
+    let mut node = without_holders();
+    enter(
+        &mut node,
+        &[
+            ProvisionState::Manageable,
+            ProvisionState::Adopting,
+            Active,
+            Deleting,
+        ],
+    );
+    assert_eq!(Redeployment.foreign_data(&node, Separation::On), None);
+    enter(&mut node, &[Cleaning]);
+    erase(&mut node, &inventory("A"));
+    change(&mut node, |node| node.lift(|_| true));
+    enter(
+        &mut node,
+        &[Available, Deploying, Active, Deleting, Cleaning],
+    );
+    assert!(
+        node.holders().is_adopted,
+        "only an erasure on request ends that"
+    );
+    node.protect(ProtectionKind::Erasure, None);
+    let (record, _) = ErasureRecord::of(&node, &AgentErasure::default(), true);
+    change(&mut node, |node| node.store_erasure(record, WallMs(1)));
+    assert!(!node.holders().is_adopted);
+}
+
+#[test]
+fn the_steps_of_a_custom_agent_leave_a_holder_and_no_adoption() {
+    for end in [Active, DeployFailed] {
+        let mut node = without_holders();
+        node.interfaces.deploy = DeployInterface::CustomAgent;
+        enter(&mut node, &[Deploying]);
+        let step = Json::parse(r#"{"interface": "deploy", "step": "install"}"#).unwrap();
+        change(&mut node, |node| node.deploy_step = step);
+        enter(&mut node, &[end, Deleting, Cleaning]);
+        assert!(Provided::default().owes_erasure(&node) && !node.holders().is_adopted);
+    }
+}
+
+#[test]
+fn a_passed_disk_keeps_another_project_out_while_the_agent_sees_it() {
+    let mut read_only = inventory("AB");
+    read_only.add_lsblk(r#"KNAME="B" RO="1""#);
+    for (next, today, skipped, occasion, separation, blocks) in [
+        ("blue", &read_only, "", Deployment, Separation::On, true),
+        ("blue", &read_only, "", Redeployment, Separation::On, true),
+        (
+            "blue",
+            &DiskInventory::default(),
+            "",
+            Deployment,
+            Separation::On,
+            true,
+        ),
+        ("", &read_only, "", Release, Separation::WithNova, true),
+        ("", &read_only, "", Release, Separation::On, false),
+        ("", &read_only, "", Deployment, Separation::On, false),
+        ("red", &read_only, "", Deployment, Separation::On, false),
+        ("red", &read_only, "", Release, Separation::WithNova, true),
+        (
+            "red",
+            &read_only,
+            "",
+            Redeployment,
+            Separation::WithNova,
+            false,
+        ),
+        (
+            "blue",
+            &inventory("A"),
+            "",
+            Deployment,
+            Separation::On,
+            false,
+        ),
+        ("blue", &read_only, "B", Deployment, Separation::On, false),
+    ] {
+        let mut node = released("red");
+        erase(&mut node, &read_only);
+        lend(&mut node, next);
+        let properties = json!({"skip_block_devices": [{"serial": format!("s== {skipped}")}]});
+        if !skipped.is_empty() {
+            node.properties = Json::parse(&properties.to_string()).unwrap();
+        }
+        let disks = MachineDisks::of(&node, today);
+        let checked = occasion.check_passed_disks(&node, separation, |it| disks.cannot_erase(it));
+        assert_eq!(checked.is_err(), blocks, "{next} {occasion:?} {skipped}");
+        if occasion == Deployment && *today == read_only {
+            node.interfaces.deploy = DeployInterface::Ramdisk;
+            assert_eq!(
+                Provided::default().check_holder(&node, true).is_err(),
+                blocks
+            );
+        }
     }
 }
 
@@ -261,6 +415,7 @@ fn a_shared_disk_keeps_its_holder_until_it_is_erased() {
         node.set_remote_disks([RemoteDisk { disk, kept }].into());
     };
     let mut node = released("red");
+    node.edit_disks(|disks| disks.has_run_system = true);
     share(&mut node, true);
     erase(&mut node, &inventory("ABL"));
     lend(&mut node, "blue");

@@ -25,6 +25,10 @@ use serde_json::{Map, Value};
 /// lessee (`automatic_lessee_source`).
 pub const LESSEE: &str = "lessee";
 
+/// The argument of a cleaning, and the field of a runbook, which says that the ramdisk is booted
+/// only for a step of the agent.
+pub const DISABLE_RAMDISK: &str = "disable_ramdisk";
+
 /// Ironic's key in `driver_internal_info` for a node whose lessee is removed together with its
 /// instance.
 pub const LESSEE_IS_AUTOMATIC: &str = "automatic_lessee";

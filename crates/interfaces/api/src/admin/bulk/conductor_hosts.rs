@@ -1,4 +1,5 @@
-//! Leaves the hosts of conductors out of each action that erases, unless its selector names them.
+//! Leaves the hosts of conductors out of each action that erases, unless its selector is their
+//! name.
 
 use super::blocking;
 use super::survey::ask;
@@ -9,7 +10,7 @@ use baton_fleet::backend::Backend as _;
 use baton_fleet::bulk::Operation;
 use baton_fleet::erased_by_patch;
 use baton_fleet::kinds::deploy::ConductorHosts;
-use baton_fleet::kinds::selector_names;
+use baton_fleet::kinds::selector_names_only;
 use baton_model::boot_report::has_port;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::NodeId;
@@ -18,10 +19,10 @@ use baton_model::node::record::NodeRecord;
 use baton_model::state::ClusterState;
 use std::sync::Arc;
 
-const NONE_LEFT: &str = "it is the host of a conductor, and is left out unless you name it";
+const NONE_LEFT: &str = "it is the host of a conductor, and is left out unless you name it alone";
 
 fn left_out(conductor: &str) -> String {
-    format!("is the host of the conductor {conductor}, and is left out unless you name it")
+    format!("is the host of the conductor {conductor}, and is left out unless you name it alone")
 }
 
 /// Removes the hosts that their ports show, and returns a warning for each.
@@ -34,7 +35,7 @@ pub(super) fn spare_by_ports(
     let conductors = ConductorHosts::of(&admin.ports.cluster.report());
     let mut warnings = Vec::new();
     nodes.retain(|node| match conductors.on(records, node) {
-        Some(conductor) if !selector_names(select, node) => {
+        Some(conductor) if !selector_names_only(select, node) => {
             warnings.push(format!("{} {}", node.label(), left_out(conductor)));
             false
         }
@@ -57,7 +58,7 @@ pub(super) fn spare_in_edit(
     let conductors = ConductorHosts::of(&caller.admin.ports.cluster.report());
     let is_edited = |node: &&Arc<NodeRecord>| {
         let may_be_erased = erased_by_patch(node, &edit.patch, caller.provided()).is_some()
-            && !selector_names(&request.select, node);
+            && !selector_names_only(&request.select, node);
         let conductor = may_be_erased
             .then(|| conductors.on(records, node))
             .flatten();
@@ -100,7 +101,7 @@ pub(super) async fn spare_by_cards(
         let Some(conductor) = hosts.get(&node.id) else {
             return true;
         };
-        let is_wanted = selector_names(select, node);
+        let is_wanted = selector_names_only(select, node);
         let text = if is_wanted {
             format!("is the host of the conductor {conductor}, and is erased")
         } else {

@@ -11,11 +11,14 @@ use axum::http::StatusCode;
 use baton_admin_types::{BulkQuery, BulkRequest, UserData, UserDataWarnings};
 use baton_fleet::backend::Backend as _;
 use baton_fleet::bulk::{AT_ONCE_MAX, Operation};
-use baton_fleet::kinds::deploy::{self, Deploy};
+use baton_fleet::kinds::deploy::{self, ConductorHosts, Deploy};
+use baton_fleet::kinds::selector_names_only;
 use baton_fleet::places::{Widening, take_turns};
+use baton_model::boot_report::has_port;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::{NodeId, WallMs};
 use baton_model::json::Json;
+use baton_model::level::Feature;
 use baton_model::machine::{BmcModel, Call, CallResponse};
 use baton_model::node::provision::ProvisionState;
 use baton_model::node::record::NodeRecord;
@@ -87,6 +90,14 @@ impl Checked {
         let mut wanted = deploy::parse(request).map_err(AdminError::bad)?;
         wanted.allocations =
             deploy::allocations(records, &plan.nodes, &bulk.select, wanted.overwrite);
+        let may_be_host = |node: &Arc<NodeRecord>| {
+            !has_port(records, node) && !selector_names_only(&bulk.select, node)
+        };
+        if plan.nodes.iter().any(may_be_host)
+            && (!request.detach || records.has(Feature::SparedHosts))
+        {
+            wanted.spared_hosts = ConductorHosts::of(&admin.ports.cluster.report()).mac_addresses();
+        }
         let kind = Deploy::new(Arc::new(wanted.clone()), caller.provided(), false);
         let awaited = plan
             .left_out

@@ -116,7 +116,8 @@ impl Plan {
             let words: HashSet<&str> = select.split_whitespace().collect();
             nodes.retain(|node| match kinds::skip_reason(request, node) {
                 Some(reason) if words.contains(&*node.label()) => {
-                    let skipped = kinds::skip_reason_in_list(node).filter(|_| is_mixed_list);
+                    let is_listed = is_mixed_list || kinds::leaks_in_list(select, request, node);
+                    let skipped = kinds::skip_reason_in_list(node).filter(|_| is_listed);
                     let text = skipped.unwrap_or(reason).text;
                     warning.get_or_insert_with(|| format!("{}: {text}", node.label()));
                     true

@@ -12,7 +12,7 @@ use crate::cluster::{Cluster, Handle};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::ident::random_uuid;
-use crate::http::query::Arguments;
+use crate::http::query::{Arguments, flag_of};
 use crate::http::reply::Reply;
 use crate::resource::item::Item as _;
 use crate::v1::object::ObjectItem;
@@ -20,6 +20,7 @@ use crate::v1::runbooks::RUNBOOKS;
 use arguments::check_arguments;
 use baton_config::sections::LesseeSource;
 use baton_model::authority::authors::record_inspection_author;
+use baton_model::boot_report::check_port;
 use baton_model::env::Entropy;
 use baton_model::hardware::check_instance_traits;
 use baton_model::json::Json;
@@ -27,7 +28,7 @@ use baton_model::node::edit::Refused;
 use baton_model::node::provision::{ProvisionState, Verb};
 use baton_model::node::ramdisk::HASHED_PASSWORD;
 use baton_model::node::record::NodeRecord;
-use baton_model::node::steps::LESSEE;
+use baton_model::node::steps::{DISABLE_RAMDISK, LESSEE};
 use baton_model::object::{Kind, runbook, volume};
 use baton_model::port::node::NodeRequest;
 use chooser::{StepSource, check_children, check_choice};
@@ -180,6 +181,17 @@ fn expand(
             "service_steps"
         };
         arguments.insert(key.to_owned(), Value::Array(steps));
+        if body.get(DISABLE_RAMDISK) == Some(&Value::Bool(true)) {
+            arguments.insert(DISABLE_RAMDISK.to_owned(), true.into());
+        }
+    }
+    if verb == Verb::Clean {
+        let given = arguments.get(DISABLE_RAMDISK);
+        let is_given = given.is_some_and(|value| flag_of(DISABLE_RAMDISK, value) == Ok(true));
+        let cannot_boot = check_port(&cluster.state(), node).is_err();
+        arguments.remove(DISABLE_RAMDISK);
+        arguments
+            .extend((is_given || cannot_boot).then(|| (DISABLE_RAMDISK.to_owned(), true.into())));
     }
     if matches!(verb, Verb::Deploy | Verb::Rebuild) {
         let info = node.instance_info.summary_map();

@@ -253,7 +253,8 @@ pub(in crate::work) fn resolve(
     let is_automated = Flow::of(node.provision_state) == Some(Clean) && !is_manual(node);
     let row = rows_named(step).find(|row| row.is_offered_by(node));
     let row = row.filter(|row| {
-        !(is_automated && row.only_on_request) && !baton_model::disks::keys::is_added(step)
+        let is_left_out = is_automated && row.only_on_request;
+        !is_left_out && !baton_model::disks::keys::is_added(step)
     });
     match row.filter(|row| !row.step.is_left_to_agent(node, step)) {
         Some(row) => row.flows.contains(&flow).then_some(row),

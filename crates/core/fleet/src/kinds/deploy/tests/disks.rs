@@ -512,3 +512,29 @@ fn keeping_data_is_refused_if_a_deploy_template_would_erase_it() {
         );
     }
 }
+
+#[test]
+fn the_preview_names_the_members_of_a_mirror_and_only_an_unnamed_one_has_a_limit() {
+    let mirror = |serials: &str| {
+        let members = Vec::from_iter(serials.chars().map(|serial| json!({"serial": serial})));
+        let volume = json!({"raid_level": "1", "controller": "software", "is_root_volume": true, "physical_disks": members});
+        to_json(&json!({"logical_disks": [volume]}))
+    };
+    for (target, made, limit, text) in [
+        ("", None, Some(2), "on all disks"),
+        ("AB", None, None, "on serial=A, serial=B"),
+        ("", Some("ABC"), Some(3), "on all disks"),
+    ] {
+        let mut node = node();
+        (node.interfaces.raid, node.target_raid_config) = (RaidInterface::Agent, mirror(target));
+        node.raid_config = made.map(mirror).unwrap_or_default();
+        let wanted = Deployment {
+            raid: true,
+            ..Deployment::default()
+        };
+        let plan = Plan::new(&crate::empty_state(), &node, &wanted, Arrays::Erased);
+        let steps = plan.arguments["deploy_steps"].as_array().unwrap();
+        assert_eq!(baton_model::disks::keys::mirror_disks_max(steps), limit);
+        assert!(plan.disk.text.ends_with(text), "{}", plan.disk.text);
+    }
+}
