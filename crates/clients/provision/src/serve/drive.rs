@@ -115,19 +115,13 @@ impl Files {
         const BYTES_MAX: usize = config_drive::TEXT_BYTES_MAX;
         let mut download = self.web.get(address, false).await?;
         let mut all = BytesMut::new();
-        while let Some(piece) = download.next().await? {
-            let bytes = all.len() + piece.len();
-            if bytes > BYTES_MAX {
-                let reason = format!("it has more than {BYTES_MAX} bytes");
-                return Err(WebError::new(address, &reason));
-            }
-            if bytes > RECORD_BYTES_MAX && room.is_none() {
+        while download.append_to(&mut all, BYTES_MAX).await? {
+            if all.len() > RECORD_BYTES_MAX && room.is_none() {
                 let expected = download.length.unwrap_or(u64::MAX).min(BYTES_MAX as u64);
                 let mebibytes = u32::try_from(expected.div_ceil(1 << 20)).unwrap_or(u32::MAX);
                 let permit = Arc::clone(&self.drive_room).acquire_many_owned(mebibytes);
                 *room = download.pause_for(permit).await.ok();
             }
-            all.extend_from_slice(&piece);
         }
         Ok(all.freeze())
     }

@@ -4,7 +4,7 @@
 use super::{PAUSE_MIN, Web, WebAddress, WebError};
 use crate::net::HttpResponse;
 use baton_model::causes::with_causes;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt as _;
 use hyper::StatusCode;
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
@@ -72,6 +72,24 @@ impl Download {
         let result = other.await;
         self.begun += paused.elapsed();
         result
+    }
+
+    /// Appends the next chunk to `all`, and returns whether there was one. A file of more than
+    /// `bytes_max` is an error.
+    pub(crate) async fn append_to(
+        &mut self,
+        all: &mut BytesMut,
+        bytes_max: usize,
+    ) -> Result<bool, WebError> {
+        let Some(chunk) = self.next().await? else {
+            return Ok(false);
+        };
+        if all.len() + chunk.len() > bytes_max {
+            let reason = format!("it has more than {bytes_max} bytes");
+            return Err(WebError::new(&self.address, &reason));
+        }
+        all.extend_from_slice(&chunk);
+        Ok(true)
     }
 
     /// Returns the next chunk of the file, or `None` at its end.

@@ -244,13 +244,7 @@ impl Web {
     async fn read_once(&self, address: &WebAddress, bytes_max: usize) -> Result<Bytes, WebError> {
         let mut download = self.get(address, false).await?;
         let mut all = BytesMut::new();
-        while let Some(piece) = download.next().await? {
-            if all.len() + piece.len() > bytes_max {
-                let reason = format!("it has more than {bytes_max} bytes");
-                return Err(WebError::new(address, &reason));
-            }
-            all.extend_from_slice(&piece);
-        }
+        while download.append_to(&mut all, bytes_max).await? {}
         Ok(all.freeze())
     }
 
