@@ -66,11 +66,15 @@ fn the_real_steps_do_what_a_dry_run_has_shown() {
         2,
         "{printed}"
     );
-    assert!(dev.baton(1, &["power", "on", "sim-*"]).status.success());
-    eventually("the controllers", || {
-        let output = dev.baton(1, &["dry-run", "sim-*"]);
-        output.status.success().then_some(())
-    });
+    let power_on = || {
+        assert!(dev.baton(1, &["power", "on", "sim-*"]).status.success());
+        eventually("the controllers", || {
+            let output = dev.baton(1, &["dry-run", "sim-*"]);
+            let printed = String::from_utf8_lossy(&output.stdout);
+            (!printed.contains("controllers are not ready")).then_some(())
+        });
+    };
+    power_on();
     let expected = "\
 2 machines: sim-00000, sim-00001
   raid.create_configuration: restarts the machine if the BMC asks for it
@@ -89,6 +93,8 @@ fn the_real_steps_do_what_a_dry_run_has_shown() {
         )
     };
     let old = clean(json!([step("create_configuration")]));
+    // A cleaning that has booted the ramdisk ends with the machine off.
+    power_on();
     // The volumes need all six disks, so they fit only after the deletion.
     let target = json!([
         {"raid_level": "5", "size_gb": 2000, "number_of_physical_disks": 4},
