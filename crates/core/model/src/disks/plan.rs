@@ -169,16 +169,18 @@ impl MachineDisks<'_> {
         let choose = |devices: &[_]| choose(devices, self.hints.as_ref(), &self.skip_hints);
         // An image on its other member would damage an array that is kept with a skipped disk.
         let kept_arrays = self.skipped_arrays();
-        let members = kept_arrays.iter().filter(|_| self.hints.is_none());
-        let members = members.filter_map(|array| self.inventory.members(array));
+        let members = kept_arrays
+            .iter()
+            .filter_map(|array| self.inventory.members(array));
         let members = Vec::from_iter(members.flatten());
+        let is_unnamed_member = |device| self.hints.is_none() && members.contains(&device);
 
         let mut devices = Vec::from_iter(self.inventory.devices());
         let avoided = match choose(&devices) {
             Choice::Disk(device) if device.access == Access::KeptRemote => {
                 Some(Stop::Remote(device.disk.clone()))
             }
-            Choice::Disk(device) if kept_arrays.contains(&device) || members.contains(&device) => {
+            Choice::Disk(device) if kept_arrays.contains(&device) || is_unnamed_member(device) => {
                 Some(Stop::SkippedArray(device.disk.clone()))
             }
             _ => None,

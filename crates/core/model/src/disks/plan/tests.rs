@@ -480,7 +480,14 @@ fn with_mirror(disks: &str) -> DiskInventory {
 #[test]
 fn the_image_avoids_the_other_member_of_an_array_that_is_kept_with_a_skipped_disk() {
     let (none, first) = (json!({}), json!({"serial": "A"}));
+    let any_size = json!({"size": ">= 4"});
+    let any_name = json!({"name": "<in> /dev/sd"});
+    let two_serials = json!({"serial": "<or> A <or> C"});
     for (instances, hints, third, expected) in [
+        (Instances::Former, &any_size, "sdc:C:20", "sdc"),
+        (Instances::Former, &any_name, "sdc:C:20", "sdc"),
+        (Instances::Former, &two_serials, "sdc:C:20", "sdc"),
+        (Instances::Former, &first, "sdc:C:20", "sda"),
         (Instances::Former, &none, "sdc:C:20", "sdc"),
         (Instances::Former, &none, "sdc:C:1", "sda"),
         // An adopted machine can run from that array.
