@@ -12,8 +12,8 @@ fn search(arguments: &[&str]) {
 fn no_life_of_a_machine_loses_or_leaks_data() {
     // Each of the single seeds has found a fault in baton or in the judge. Fewer lives at a time
     // leave the other tests their share of the cores.
-    let arguments = "1-120 700039 700442 710232 821250 840812 841251 850224 851201 860822 861563 \
-                     880150 881039 911623 911845 920148 930921 931293 940652 --at-once 12";
+    let arguments = "1-120 700039 700442 710232 710420 821250 840812 841251 850224 851201 860822 \
+                     861563 880150 881039 911623 911845 920148 930921 931293 940652 --at-once 12";
     search(&Vec::from_iter(arguments.split(' ')));
 }
 

@@ -37,7 +37,8 @@ impl Effect {
 
     /// Adds the erasure that separates two holders.
     fn on_occasion(mut self, node: &NodeRecord, provided: Provided, occasion: Occasion) -> Self {
-        self.foreign = occasion.foreign_data(node, provided.separation);
+        let foreign = occasion.foreign_data(node, provided.separation);
+        self.foreign = foreign.or_else(|| occasion.passed_remote_data(node, provided.separation));
         self.depends_on_runbook = provided
             .without_runbook()
             .is_some_and(|one| one.separates(node));

@@ -55,6 +55,23 @@ impl Occasion {
         holders.find(self.rule(disks.node, separation)).cloned()
     }
 
+    /// Like [`Self::foreign_data`], for a remote disk that an erasure has passed. A deployment
+    /// takes that disk as the machine's own and erases all disks, or else it fails.
+    pub(super) fn passed_remote_data(
+        self,
+        node: &NodeRecord,
+        separation: Separation,
+    ) -> Option<Holder> {
+        let is_reached = |unerased: &&UnerasedDisk| {
+            self == Self::Deployment
+                && unerased.cause == Unerased::Shared
+                && node.may_still_have(unerased)
+        };
+        let reached = node.holders().unerased.iter().filter(is_reached);
+        let mut holders = reached.map(|unerased| &unerased.holder);
+        holders.find(self.rule(node, separation)).cloned()
+    }
+
     /// Checks the disks that an erasure has passed. `stays` says whether the next system could read
     /// such a disk.
     ///

@@ -54,11 +54,13 @@ impl Work {
         let install = (steps.iter()).position(|step| INSTALLING.contains(&name(step).as_str()));
         let preparing = &steps[..install.unwrap_or(steps.len())];
         let (done, to_do) = preparing.split_at(running.min(preparing.len()));
-        // The steps around an erasure bring the same arrays back.
+        // The steps around an erasure bring the same arrays back. In between, there is none.
         let is_raid = |step: &Value| step["interface"] == "raid" && !is_added(step);
+        let has_raid_step = |steps: &[Value]| steps.iter().any(|step| step["interface"] == "raid");
+        let awaits_arrays = has_raid_step(done) && has_raid_step(to_do);
         let target = if OnlyDisk::System.is_in_steps(steps) {
             Target::Only(OnlyDisk::System)
-        } else if to_do.iter().any(is_raid) {
+        } else if to_do.iter().any(is_raid) || awaits_arrays {
             Target::Nothing
         } else if done.iter().any(is_raid) {
             Target::AfterRaid
