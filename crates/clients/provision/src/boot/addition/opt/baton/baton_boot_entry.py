@@ -28,7 +28,7 @@ MENU_COMMANDS = {"menuentry", "submenu", "blscfg"}
 # These change neither the menu nor what the kernel gets. Assignments and `search` are checked where they matter.
 HARMLESS_COMMAND = re.compile(
     r"\[|\w+=.*|set|unset|export|insmod|search|save_env|function|echo|true|sleep|play|serial|loadfont|hwmatch|fwsetup"
-    r"|terminal_(in|out)put|background_(color|image)|savedefault|initrdfail"
+    r"|terminal_(in|out)put|background_(color|image)|clear|keystatus|savedefault|initrdfail"
 )
 # Only these are named in a refusal: an unknown word may be the rest of a command line.
 NAMED_COMMANDS = {"devicetree", "chainloader", "configfile", "multiboot", "multiboot2", "source", "load_env", "acpi"}
