@@ -165,7 +165,7 @@ async fn only_its_name_alone_starts_a_machine_that_leaks() {
     for (line, started) in [
         ("n1 n9", "n9"),
         ("n1 n[2-3]", "n2 n3"),
-        ("n1 power=off", "n1"),
+        ("n1 power!=on", "n1"),
     ] {
         let world = protected(ProtectionKind::Leak).await;
         set_maintenance(&world, "n9").await;
