@@ -621,6 +621,7 @@ impl Entry<'_> {
             }
             NodeChange::Handover(handover) => record.begin_handover(handover),
             NodeChange::NoLocalDisk(has_none) => record.set_no_local_disk(has_none),
+            NodeChange::AddedDisk => record.note_added_disk(),
             NodeChange::RemoteDisks(remote) => record.set_remote_disks(remote),
             NodeChange::Erased(erasure) => record.store_erasure(*erasure, self.at),
             NodeChange::RanAfterReboot(reboot) => {

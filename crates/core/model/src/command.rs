@@ -560,6 +560,9 @@ pub enum NodeChange {
     /// Set whether the agent has found no local disk.
     #[serde(serialize_with = "Since::<10>::variant")]
     NoLocalDisk(bool),
+    /// Give the operator the data of a disk that no erasure has seen.
+    #[serde(serialize_with = "Since::<10>::unit_variant")]
+    AddedDisk,
 }
 
 impl NodeChange {

@@ -5,6 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use baton_model::json::Json;
 use baton_model::machine::{AgentSteps, Flow, Inventory};
+use baton_model::node::steps::is_raid;
 use baton_model::url::{MASK, replace_urls};
 use serde_json::{Map, Value};
 use std::fmt;
@@ -162,7 +163,6 @@ impl CommandReport {
             .get("hardware_manager_version")
             .and_then(Value::as_object)
             .map_or(Json::EMPTY, Json::from_map);
-        let is_raid = |step: &Value| step["interface"] == "raid";
         let own = managers
             .iter()
             .filter(|(name, _)| !name.starts_with("Generic"));

@@ -43,7 +43,7 @@ impl Inner {
         let Some(found) = found else {
             return DiskInventory::default();
         };
-        let mut inventory = DiskInventory::of(&found.document.to_map().into());
+        let mut inventory = found.disks();
         let may_pass_disk =
             node.holders().handover.is_some() || !node.holders().unerased.is_empty();
         if inventory.has_array() || may_pass_disk {

@@ -39,7 +39,7 @@ impl Inner {
         }
         let others: Vec<Arc<NodeRecord>> = {
             let state = self.records.state.copy();
-            let disks = DiskInventory::of(&found.document.to_map().into());
+            let disks = found.disks();
             let with_address = addresses
                 .iter()
                 .flat_map(|ip| state.with_bmc_host(&ip.to_string()));

@@ -13,6 +13,7 @@ use baton_model::json::Json;
 use baton_model::machine::{Flow, ProvisionError};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::Progress;
+use baton_model::node::steps::is_raid;
 use baton_model::stored_inventory::inspected_disks;
 use serde_json::{Value, json};
 
@@ -69,7 +70,7 @@ impl Inner {
     ) -> Result<DiskInventory, ProvisionError> {
         let progress = Progress::of(node, flow);
         let mut done = progress.split().0.iter().rev().skip(1);
-        let last = if done.any(|step| step["interface"] == "raid") {
+        let last = if done.any(is_raid) {
             last_command(commands)
         } else {
             (commands.iter()).rfind(|one| &*one.name == "get_hardware_info")

@@ -3,7 +3,6 @@
 
 use super::{Action, LockEntry, Next, NodeView, Rules, WorkKind, agent, by};
 use baton_model::command::NodeChange;
-use baton_model::disks::DiskInventory;
 use baton_model::hardware::{InspectInterface, PowerDriver, Slot, fake};
 use baton_model::inspection::hooks::agent_error;
 use baton_model::inspection::options::{AddPorts, InspectionOptions, KeepPorts};
@@ -188,7 +187,12 @@ fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
         changes.push(NodeChange::PortEdits(findings.port_edits));
     }
     if node.interfaces.inspect == InspectInterface::Agent {
-        let disks = DiskInventory::of(&found.document.to_map().into());
+        let disks = found.disks();
+        let mut noted = view.node.clone();
+        let level = view.context.level;
+        changes.extend(super::steps::handover::note_local_disks(
+            &mut noted, &disks, level,
+        ));
         changes.extend(super::steps::erasure::remember(view.node, &disks));
     }
     let boots = BootState {

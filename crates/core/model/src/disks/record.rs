@@ -150,6 +150,9 @@ pub struct Holders {
     /// Whether an instance was adopted since the last erasure on request.
     #[serde(with = "crate::level::Since::<10>")]
     pub is_adopted: bool,
+    /// Whether a RAID step has run since the last erasure. A disk that looks new can be its volume.
+    #[serde(with = "crate::level::Since::<10>")]
+    pub has_new_volumes: bool,
 }
 
 /// An erasure that separates two holders. It passes a missing disk, and an array that stays.

@@ -1,8 +1,9 @@
 //! Decides when the disks are erased, so that no project can read another holder's data (ADR 80).
 
 use super::classify::{ArrayDeletion, MachineDisks, is_skipped};
+use super::identity::difference;
 use super::inventory::Device;
-use super::record::{Holder, Holders, Unerased, UnerasedDisk};
+use super::record::{Disk, Holder, Holders, Unerased, UnerasedDisk};
 use super::steps::{CleaningSteps, Separation};
 use crate::hardware::{DeployInterface, Provided};
 use crate::node::protection::ProtectionKind;
@@ -141,6 +142,21 @@ impl MachineDisks<'_> {
             || self.inventory.disks().any(is_open) && !self.can_erase(unerased)
     }
 
+    /// Returns a disk that was added while the machine had no holder, and so can have anybody's data.
+    /// One that is added to a machine in use is its holder's.
+    #[must_use]
+    pub fn added_disk(&self) -> Option<Disk> {
+        let known = self.node.known_disks();
+        let counted = self.counted_disks();
+        let holders = self.node.present_holders();
+        // An erasure that has missed disks leaves the known ones as they were.
+        let is_comparable = (self.node.has_no_local_disk() || !known.is_empty())
+            && counted.len() >= known.len()
+            && !holders.has_new_volumes;
+        let added = difference(&counted, known).into_iter().next();
+        added.filter(|_| is_comparable && holders.all().next().is_none())
+    }
+
     /// Returns the new value of the record's `has_no_local_disk`, if it has changed.
     #[must_use]
     pub fn changed_lack_of_local_disks(&self) -> Option<bool> {
@@ -188,10 +204,7 @@ impl NodeRecord {
     pub fn may_erase_in_deployment(&self) -> bool {
         let holders = self.holders();
         let foreign = Occasion::Deployment.foreign_data(self, Separation::On);
-        foreign.is_some()
-            || self.has_no_local_disk() && Holder::of(self) != Holder::Operator
-            || holders.handover.is_some()
-            || !holders.unerased.is_empty()
+        foreign.is_some() || holders.handover.is_some() || !holders.unerased.is_empty()
     }
 }
 

@@ -4,7 +4,7 @@ use super::keys::{ImageNeeds, OnlyDisk, is_added};
 use crate::hardware::DeployInterface;
 use crate::machine::Flow;
 use crate::node::record::NodeRecord;
-use crate::node::steps::{Progress, name};
+use crate::node::steps::{Progress, is_raid, name};
 use serde_json::Value;
 
 /// The steps that install a system.
@@ -55,14 +55,13 @@ impl Work {
         let preparing = &steps[..install.unwrap_or(steps.len())];
         let (done, to_do) = preparing.split_at(running.min(preparing.len()));
         // The steps around an erasure bring the same arrays back. In between, there is none.
-        let is_raid = |step: &Value| step["interface"] == "raid" && !is_added(step);
-        let has_raid_step = |steps: &[Value]| steps.iter().any(|step| step["interface"] == "raid");
-        let awaits_arrays = has_raid_step(done) && has_raid_step(to_do);
+        let changes_volumes = |step: &Value| is_raid(step) && !is_added(step);
+        let awaits_arrays = done.iter().any(is_raid) && to_do.iter().any(is_raid);
         let target = if OnlyDisk::System.is_in_steps(steps) {
             Target::Only(OnlyDisk::System)
-        } else if to_do.iter().any(is_raid) || awaits_arrays {
+        } else if to_do.iter().any(changes_volumes) || awaits_arrays {
             Target::Nothing
-        } else if done.iter().any(is_raid) {
+        } else if done.iter().any(changes_volumes) {
             Target::AfterRaid
         } else if OnlyDisk::RootVolume.is_in_steps(steps) {
             Target::Only(OnlyDisk::RootVolume)

@@ -296,3 +296,53 @@ fn nova_is_not_offered_a_machine_with_a_passed_disk_despite_a_takeover() {
         assert_eq!(world.state(), ProvisionState::Available);
     }
 }
+
+/// Returns a free machine that was erased, and has got a further disk since.
+fn with_added_disk() -> World {
+    let mut world = World::of_holder(Some("red"), |_| {});
+    assert_eq!(world.work(Verb::Delete, None), [METADATA, DELETE, ERASE]);
+    world.edit(NodeEdit::Lessee(None));
+    let disk = json!({"name": "/dev/sdc", "serial": "USED", "size": 1_u64 << 40});
+    world.agent.disks.push(disk);
+    world
+}
+
+#[test]
+fn a_disk_that_is_added_after_an_erasure_stops_a_project_until_a_cleaning_has_erased_it() {
+    for takeover in (0..90).step_by(13) {
+        let mut world = with_added_disk();
+        world.settings.provided.separation = Separation::WithNova;
+        assert_eq!(world.deploy_for_nova("blue", Some(takeover)), [""; 0]);
+        assert!(
+            world.last_error().contains("serial number USED"),
+            "{}",
+            world.last_error()
+        );
+        assert_eq!(
+            world.work(Verb::Delete, Some(takeover)),
+            [METADATA, DELETE, ERASE]
+        );
+        assert_eq!(world.deploy_for_nova("blue", None), [WRITE]);
+    }
+}
+
+#[test]
+fn an_added_disk_stops_neither_the_operator_nor_a_project_that_skips_it() {
+    let mut world = with_added_disk();
+    let info = json!({"image_source": "file:///a.raw"});
+    world.edit(NodeEdit::InstanceInfo(object(info)));
+    assert_eq!(world.work(Verb::Deploy, None), [WRITE]);
+
+    let mut world = with_added_disk();
+    let properties = json!({"skip_block_devices": [{"serial": "USED"}]});
+    world.edit(NodeEdit::Properties(object(properties)));
+    assert_eq!(world.deploy_for_nova("blue", None), [WRITE]);
+}
+
+#[test]
+fn a_disk_that_is_added_to_a_machine_in_use_is_its_holders() {
+    let mut world = World::of_holder(Some("red"), |_| {});
+    (world.agent.disks).push(json!({"name": "/dev/sdc", "serial": "NEW", "size": 1_u64 << 40}));
+    assert_eq!(world.work(Verb::Rebuild, None), [WRITE]);
+    assert_eq!(world.record().holders().former, []);
+}

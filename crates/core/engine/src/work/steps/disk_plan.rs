@@ -12,7 +12,7 @@ use baton_model::json::Json;
 use baton_model::level::Feature;
 use baton_model::machine::{AgentSteps, Flow};
 use baton_model::node::record::NodeRecord;
-use baton_model::node::steps::{Progress, name};
+use baton_model::node::steps::{Progress, is_raid, name};
 use serde_json::Value;
 
 /// Notes in `node` whether an image follows the cleaning that a request with these `arguments`
@@ -41,7 +41,11 @@ pub(in crate::work) fn note_boot(
     found: &AgentSteps,
 ) -> Result<Vec<NodeChange>, String> {
     let level = view.context.level;
-    let mut changes = Vec::from_iter(erasure::note_local_disks(node, &found.inventory, level));
+    let is_first_list = handover::is_first_list(node, flow);
+    if is_first_list && flow == Flow::Deploy {
+        handover::check_added_disk(view, &found.inventory)?;
+    }
+    let mut changes = handover::note_local_disks(node, &found.inventory, level);
     let decide_remote = |node: &mut NodeRecord, is_handover| {
         let mut usage = RemoteUse::of(node, flow, is_handover);
         usage.takes_unnamed |= !Feature::UnnamedRemoteDisks.is_in(level);
@@ -49,7 +53,7 @@ pub(in crate::work) fn note_boot(
             node.set_remote_disks(remote.decide_kept(node, usage));
         }
     };
-    if handover::is_first_list(node, flow) {
+    if is_first_list {
         decide_remote(node, true);
         if let Some(begun) = handover::due(NodeView { node, ..view }, flow, found)? {
             node.begin_handover(begun);
@@ -162,7 +166,7 @@ fn check_next_image(
     // The steps around an erasure bring no new volume, unless they create one that is gone.
     let changes_volumes = |step: &Value| {
         let adds_none = name(step) == DELETE_RAID || found.inventory.may_have_array();
-        step["interface"] == "raid" && !(keys::is_added(step) && adds_none)
+        is_raid(step) && !(keys::is_added(step) && adds_none)
     };
     if steps.iter().any(changes_volumes) {
         return Ok(());

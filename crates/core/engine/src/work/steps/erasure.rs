@@ -7,7 +7,6 @@ use baton_model::command::{NodeChange, by};
 use baton_model::disks::keys::{self, is_added};
 use baton_model::disks::{AgentErasure, ArrayDeletion, DiskInventory, ErasureRecord};
 use baton_model::disks::{CREATE_RAID, DELETE_RAID, ERASE_STEP, MachineDisks, RaidConfig};
-use baton_model::level::Feature;
 use baton_model::machine::{AgentSteps, Flow};
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
@@ -21,7 +20,7 @@ const LOST_RAID: &str = "The software RAID was not created again, because one of
 /// that cleaning within seconds, unless the limit of concurrent cleanings makes it wait.
 const FRESH_MS: u64 = 3_600_000;
 
-fn is_raid(step: &Value) -> bool {
+fn creates_or_deletes_raid(step: &Value) -> bool {
     [DELETE_RAID, CREATE_RAID].contains(&name(step).as_str())
 }
 
@@ -50,7 +49,12 @@ fn renewed_raid(
     before: &[Value],
     after: &[Value],
 ) -> Option<RaidConfig> {
-    let last = |steps: &[Value]| steps.iter().rfind(|step| is_raid(step)).map(name);
+    let last = |steps: &[Value]| {
+        steps
+            .iter()
+            .rfind(|step| creates_or_deletes_raid(step))
+            .map(name)
+    };
     let target = RaidConfig::of(&node.target_raid_config);
     let config = match (last(before).as_deref(), last(after)) {
         (None, None) => disks.renewed_software_raid()?,
@@ -159,18 +163,6 @@ pub(in crate::work) fn remember(node: &NodeRecord, inventory: &DiskInventory) ->
     know(node, &MachineDisks::of(node, inventory))
 }
 
-/// Notes in `node` whether the agent has found no local disk, and returns the change for that.
-pub(in crate::work) fn note_local_disks(
-    node: &mut NodeRecord,
-    inventory: &DiskInventory,
-    level: u32,
-) -> Option<NodeChange> {
-    let has_none = MachineDisks::of(node, inventory).changed_lack_of_local_disks();
-    let has_none = has_none.filter(|_| Feature::CompleteHolders.is_in(level))?;
-    node.set_no_local_disk(has_none);
-    Some(NodeChange::NoLocalDisk(has_none))
-}
-
 /// Returns the changes before the first of a cleaning's `steps`.
 pub(super) fn count(
     node: &NodeRecord,
@@ -273,7 +265,7 @@ pub(super) fn finish(run: StepRun<'_>, found: &AgentErasure) -> StepResult {
     let (begun, later) = progress.split();
     let has_deleted_raid = begun
         .iter()
-        .rfind(|step| is_raid(step))
+        .rfind(|step| creates_or_deletes_raid(step))
         .is_some_and(|step| deletes_in_agent(node, step));
     let (record, missed) = ErasureRecord::of(node, found, has_deleted_raid);
     let left = failure(node, found, &record);
@@ -301,7 +293,8 @@ pub(super) fn finish(run: StepRun<'_>, found: &AgentErasure) -> StepResult {
     if disks.counted_disks().len() >= node.known_disks().len().max(1) {
         changes.extend(know(node, &disks));
     }
-    let is_lost = begun.iter().any(is_added) && !has_array && !later.iter().any(is_raid);
+    let is_lost =
+        begun.iter().any(is_added) && !has_array && !later.iter().any(creates_or_deletes_raid);
     if is_lost && RaidConfig::of(&node.raid_config).has_software() {
         changes.extend([
             NodeChange::RaidConfig(RaidConfig::default().replace_software_in(&node.raid_config)),

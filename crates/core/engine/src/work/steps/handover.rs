@@ -4,8 +4,9 @@ use crate::work::NodeView;
 use baton_model::command::NodeChange;
 use baton_model::disks::keys::{self, OnlyDisk};
 use baton_model::disks::{CleaningSteps, ERASE_PRIORITY, ERASE_STEP, Handover};
-use baton_model::disks::{MachineDisks, Occasion, Target, Work};
+use baton_model::disks::{DiskInventory, Holder, MachineDisks, Occasion, Target, Work};
 use baton_model::hardware::Provided;
+use baton_model::level::Feature;
 use baton_model::machine::{AgentSteps, Flow};
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::record::NodeRecord;
@@ -70,6 +71,52 @@ pub(in crate::work) fn is_first_list(node: &NodeRecord, flow: Flow) -> bool {
                 && node.holders().handover.is_none()
         }
         Flow::Service => false,
+    }
+}
+
+/// Notes in `node` what an agent's `inventory` shows about the holders: the machine has no local
+/// disk, or one that no erasure has seen. Returns the changes that store this.
+pub(in crate::work) fn note_local_disks(
+    node: &mut NodeRecord,
+    inventory: &DiskInventory,
+    level: u32,
+) -> Vec<NodeChange> {
+    let mut changes = Vec::new();
+    if !Feature::CompleteHolders.is_in(level) {
+        return changes;
+    }
+    let disks = MachineDisks::of(node, inventory);
+    let has_none = disks.changed_lack_of_local_disks();
+    if disks.added_disk().is_some() {
+        node.note_added_disk();
+        changes.push(NodeChange::AddedDisk);
+    }
+    if let Some(has_none) = has_none {
+        node.set_no_local_disk(has_none);
+        changes.push(NodeChange::NoLocalDisk(has_none));
+    }
+    changes
+}
+
+/// Stops a project's deployment for a disk that was added since the last erasure. Its preview has
+/// promised to keep the other disks, and this one can have been added for its data.
+///
+/// # Errors
+/// Names the disk.
+pub(in crate::work) fn check_added_disk(
+    view: NodeView<'_>,
+    inventory: &DiskInventory,
+) -> Result<(), String> {
+    let node = view.node;
+    let next = Holder::of(node);
+    let is_separated = next != Holder::Operator
+        && Feature::CompleteHolders.is_in(view.context.level)
+        && provided(view.context.settings, node).separates(node);
+    match MachineDisks::of(node, inventory).added_disk() {
+        Some(disk) if is_separated => Err(format!(
+            "{next} could read {disk}, which no erasure has seen. Run `baton release NAME --erase`. If its data may pass on, name it in skip_block_devices"
+        )),
+        _ => Ok(()),
     }
 }
 

@@ -254,7 +254,8 @@ impl JobRun<'_> {
     /// Returns the actions that switch the machine on. One that has run the ramdisk for a
     /// RAID step boots it again, and not the system on its disks.
     fn start(&self) -> Result<Vec<Action>, String> {
-        match Ramdisk::of(self.view.node).filter(|_| self.step["interface"] == "raid") {
+        match Ramdisk::of(self.view.node).filter(|_| baton_model::node::steps::is_raid(&self.step))
+        {
             Some(ramdisk) => {
                 let off = agent::boot_actions(self.view, &ramdisk)?;
                 Ok(vec![Action::IfPower {

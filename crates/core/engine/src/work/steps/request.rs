@@ -13,6 +13,7 @@ use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::provision::Verb;
 use baton_model::node::ramdisk::{BootMethod, boots_iso};
 use baton_model::node::record::NodeRecord;
+use baton_model::node::steps::is_raid;
 use baton_model::node::steps::{
     DISABLE_RAMDISK, LESSEE, LESSEE_IS_AUTOMATIC, Progress, is_for_children, name,
 };
@@ -129,7 +130,7 @@ fn add_ramdisk(node: &NodeRecord, provided: Provided, steps: &mut [Value]) {
         && BootMethod::of(node).is_some()
         && validate(node, Slot::Boot, provided) == Validation::Good;
     let is_of_bmc = |step: &Value| {
-        step["interface"] == "raid"
+        is_raid(step)
             && resolve(node, Flow::Clean, step).is_some_and(|definition| definition.has_long_limit)
     };
     let of_bmc = steps

@@ -74,6 +74,19 @@ fn writes_instance(node: &NodeRecord, is_level_10: bool) -> bool {
     copies::installs_system(node) || is_level_10 && is_custom
 }
 
+/// Whether the node begins a RAID step. Those around an erasure bring the same arrays back.
+fn begins_raid_step(old: &NodeRecord, node: &NodeRecord) -> bool {
+    let steps = [
+        (&old.clean_step, &node.clean_step),
+        (&old.deploy_step, &node.deploy_step),
+    ];
+    let mut begun = steps.into_iter().filter(|(before, step)| before != step);
+    begun.any(|(_, step)| {
+        let step = Value::from(step.to_map());
+        step["interface"] == "raid" && step["baton_in_band"] != true
+    })
+}
+
 impl Holders {
     /// Returns the present holder and the former ones, the newest first.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Holder> {
@@ -175,6 +188,7 @@ impl Holders {
             self.former.clear();
         }
         self.instance.take_if(|_| !self.has_run);
+        self.has_new_volumes = false;
     }
 }
 
@@ -201,14 +215,17 @@ impl NodeRecord {
         }
     }
 
-    /// Stores a new value of `has_no_local_disk`. A disk that appears later can have any data.
+    /// Stores a new value of `has_no_local_disk`.
     pub fn set_no_local_disk(&mut self, has_none: bool) {
         self.edit_disks(|disks| disks.has_no_local_disk = has_none);
         if has_none {
             self.forget_unknown_data();
-        } else {
-            self.edit_disks(|disks| disks.holders.add_operator());
         }
+    }
+
+    /// Gives the operator the data of a disk that no erasure has seen.
+    pub fn note_added_disk(&mut self) {
+        self.edit_disks(|disks| disks.holders.add_operator());
     }
 
     /// Begins a handover. In a deployment, the protection would refuse the steps.
@@ -241,6 +258,7 @@ impl NodeRecord {
             // Before this level, only the lack of a recorded disk shows an adoption.
             holders.is_adopted |= old.provision_state == Adopting && self.runs_image()
                 || !holders.is_complete && lacks_recorded_disk(old);
+            holders.has_new_volumes |= begins_raid_step(old, self);
             // A deployment or an adoption ends the record of an erasure.
             holders.complete(if old.last_erasure().is_some() {
                 old

@@ -113,6 +113,34 @@ fn without_holders() -> NodeRecord {
 }
 
 #[test]
+fn the_volume_of_a_raid_step_is_no_added_disk() {
+    let disk = |serial| serde_json::json!({"disks": [{"name": "/dev/sda", "serial": serial}]});
+    let inventory = |serial| crate::disks::DiskInventory::of(&disk(serial));
+    for (step, is_added) in [
+        (
+            r#"{"interface": "raid", "step": "create_configuration"}"#,
+            false,
+        ),
+        (
+            r#"{"interface": "raid", "step": "create_configuration", "baton_in_band": true}"#,
+            true,
+        ),
+        (r#"{"interface": "bios", "step": "factory_reset"}"#, true),
+    ] {
+        let mut node = without_holders();
+        node.forget_unknown_data();
+        let known = MachineDisks::of(&node, &inventory("erased")).counted_disks();
+        node.edit_disks(|disks| disks.known = known);
+        change(&mut node, |node| {
+            node.clean_step = crate::json::Json::parse(step).unwrap()
+        });
+        let added = |serial| MachineDisks::of(&node, &inventory(serial)).added_disk();
+        assert_eq!(added("erased"), None);
+        assert_eq!(added("other").is_some(), is_added, "{step}");
+    }
+}
+
+#[test]
 fn only_an_erasure_an_import_or_the_lack_of_disks_shows_that_a_machine_has_no_data() {
     type Change = fn(&mut NodeRecord);
     let erased = |node: &mut NodeRecord| {
@@ -126,6 +154,7 @@ fn only_an_erasure_an_import_or_the_lack_of_disks_shows_that_a_machine_has_no_da
     };
     let with_late_disk = |node: &mut NodeRecord| {
         node.set_no_local_disk(true);
+        node.note_added_disk();
         node.set_no_local_disk(false);
     };
     let cases: [(Change, bool); 6] = [

@@ -79,6 +79,12 @@ pub fn is_for_children(step: &Value) -> bool {
     step["execute_on_child_nodes"] == true
 }
 
+/// Whether a step belongs to the interface `raid`.
+#[must_use]
+pub fn is_raid(step: &Value) -> bool {
+    step["interface"] == "raid"
+}
+
 /// Returns the child nodes that a step is limited to.
 #[must_use]
 pub fn named_children(step: &Value) -> Option<Vec<NodeId>> {
