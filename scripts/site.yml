@@ -42,6 +42,7 @@ nav:
           - docs/how-to/inspection.md
       - Deploy machines:
           - docs/how-to/install.md
+          - docs/how-to/kexec.md
           - docs/how-to/deployment.md
           - docs/how-to/arm64.md
           - docs/how-to/ipv6.md

@@ -245,6 +245,7 @@ mod tests {
             AgentCall::ListSteps(Flow::Clean),
             AgentCall::FinishDisk,
             AgentCall::LockDown,
+            AgentCall::StartKernel,
         ] {
             let result = service
                 .call(Arc::new(node.clone()), ProvisionCall::Agent(call))

@@ -179,6 +179,7 @@ impl Config {
             volumes: self.volume_login().is_some() && self.deploy.listen.is_some(),
             unmanaged_boot: !self.inspector.require_managed_boot && self.deploy.listen.is_some(),
             rewires_running: self.neutron.allow_disabling_power_off,
+            kexec: self.deploy.kexec,
             disallows_bios: disallowed.contains(&BootMode::Bios),
             disallows_uefi: disallowed.contains(&BootMode::Uefi),
             switches: self.ironic_networking.switch_config_file.is_some()

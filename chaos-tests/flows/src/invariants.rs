@@ -29,7 +29,8 @@ pub enum Invariant {
     /// baton neither changes the power nor sends a job while a firmware or RAID job runs, whoever
     /// began it. Only an operator may switch a machine whose own job was left unfinished.
     JobUndisturbed,
-    /// A machine with `disable_power_off` is never switched off.
+    /// A machine with `disable_power_off` is never switched off, and a deployment does not change
+    /// the power of a system that it has started by kexec.
     StaysOn,
     /// If a person powers a machine off during a flow, the machine stays off until the next
     /// request.
@@ -95,6 +96,8 @@ pub struct Checker {
     state: State,
     has_tenant_data: bool,
     has_image: bool,
+    /// Whether the running deployment has started its system by kexec.
+    has_jumped: bool,
     /// The jobs that the BMC has accepted during the current flow.
     jobs: BTreeSet<String>,
     /// `Some` if a person powered the machine off while the node was in a waiting state, such as
@@ -121,6 +124,7 @@ impl Checker {
             state: node.provision_state,
             has_tenant_data: node.provision_state.is_deployed(),
             has_image: false,
+            has_jumped: false,
             jobs: BTreeSet::new(),
             switched_off: None,
             was_switched: false,
@@ -208,6 +212,11 @@ impl Checker {
                     !(*is_commanded && *edge == Edge::Off && node.disable_power_off),
                     "it was switched off",
                 )?;
+                let has_jumped = std::mem::take(&mut self.has_jumped);
+                Invariant::StaysOn.ensure(
+                    !(has_jumped && is_by_baton && node.has_provision_lock()),
+                    format_args!("{edge:?} after kexec"),
+                )?;
                 let was_off = self.switched_off.take();
                 Invariant::StaysOff.ensure(
                     !is_by_baton || was_off.is_none_or(|then| then.as_ref() != last_request),
@@ -233,6 +242,7 @@ impl Checker {
             Event::Step(_) | Event::Command(..) | Event::LoginRefused | Event::PasswordSet => {}
             Event::Wet(_) | Event::DryReported | Event::LeakReported => {}
             Event::Silent(_) | Event::DetectorUnread => {}
+            Event::Kexec => self.has_jumped = true,
             Event::EjectRefused => self.eject_was_refused = true,
             Event::LateRequest => self.awaits_repair = true,
         }
@@ -249,6 +259,7 @@ impl Checker {
         if !from.is_working() && !from.is_waiting() {
             self.jobs.clear();
             self.has_image = false;
+            self.has_jumped = false;
         }
         if from == State::Deleting && node.provision_state != State::Error {
             // If the BMC refused to eject the medium, the medium is allowed to stay, but only if no

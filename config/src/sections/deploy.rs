@@ -103,6 +103,9 @@ section! {
     /// Keep config drives in an object store instead of in the node records: in S3 if `[s3]` is
     /// set, otherwise in Swift. Config drives of about 1 MiB and more need this option.
     configdrive_use_object_store: bool = false;
+    /// Add a small archive to the site's ramdisk, with which `baton deploy --kexec` starts a system
+    /// without a self-test. Experimental.
+    kexec: bool = false, ours;
     /// Leave machines running with the deploy agent after cleaning and inspection, so that the next
     /// deployment need not boot the agent again.
     fast_track: bool = false, live;

@@ -4,7 +4,7 @@
 //! booted. It accepts only commands that carry its token, and stops responding after a rescue or a
 //! lockdown.
 
-use super::{Event, Machine};
+use super::{Event, Machine, System};
 use baton_model::env::Mono;
 use baton_model::json::Json;
 use baton_model::machine::{
@@ -156,7 +156,10 @@ impl Machine {
             AgentCall::ReadInventory => {
                 return self.agent(node).map(|_| inventory());
             }
-            AgentCall::FinishDisk => return self.agent(node).map(|_| CallResponse::Done),
+            AgentCall::FinishDisk | AgentCall::LoadKernel => {
+                return self.agent(node).map(|_| CallResponse::Done);
+            }
+            AgentCall::StartKernel => return Ok(self.jump(node)),
             AgentCall::Rescue => self.agent(node)?.is_serving = false,
             AgentCall::LockDown => {
                 if let Ok(agent) = self.agent(node) {
@@ -165,6 +168,16 @@ impl Machine {
             }
         }
         Ok(CallResponse::Done)
+    }
+
+    /// Starts the system on the disk by kexec, if the agent still runs.
+    fn jump(&mut self, node: &NodeRecord) -> CallResponse {
+        if self.agent(node).is_err() {
+            return CallResponse::MayHaveJumped;
+        }
+        (self.agent, self.system) = (None, System::Disk);
+        self.record(Event::Kexec);
+        CallResponse::Done
     }
 
     /// Makes the agent's next heartbeat due now.

@@ -66,6 +66,8 @@ pub enum Event {
     JobDuringJob,
     /// The deploy agent has completed the step of this name.
     Step(String),
+    /// The deploy agent has started the system on the disk by kexec.
+    Kexec,
     /// The BMC has refused to eject the medium.
     EjectRefused,
     /// A delayed request of a previous conductor has changed networks or volumes.

@@ -219,6 +219,16 @@ fn password_changes_survive_every_interruption() {
 }
 
 #[test]
+fn kexec_survives_every_interruption() {
+    for scenario in scenarios::kexec() {
+        let mut world = World::new(&scenario);
+        assert_eq!(world.finish(), Ok(()));
+        assert_eq!(world.machine.count(&baton_flows::machine::Event::Kexec), 1);
+    }
+    all_hold(scenarios::kexec());
+}
+
+#[test]
 #[ignore = "slow"]
 fn early_boots_survive_every_interruption() {
     all_hold(crate::early_boots::scenarios());

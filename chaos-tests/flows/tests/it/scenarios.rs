@@ -2,6 +2,7 @@
 
 use baton_flows::requests::{power, rescue, run_steps, step, verb, with_steps};
 use baton_flows::world::{Line, Scenario};
+use baton_model::node::kexec;
 use baton_model::node::power::{Caller, PowerRequest};
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::record::NodeRecord;
@@ -24,6 +25,19 @@ pub(crate) fn deploy() -> Scenario {
         verb(Verb::Deploy),
         State::Active,
     )
+}
+
+/// Deployments whose agent starts the system.
+pub(crate) fn kexec() -> Vec<Scenario> {
+    let arguments = serde_json::Map::from_iter([(kexec::ARGUMENT.to_owned(), true.into())]);
+    let request = NodeRequest::Provision {
+        verb: Verb::Deploy,
+        arguments: arguments.into(),
+    };
+    let mut scenario = flow("kexec", State::Available, request, State::Active)
+        .node(|node| node.interfaces.network = "noop".into());
+    scenario.settings.provided.kexec = true;
+    over_both(vec![scenario])
 }
 
 pub(crate) fn undeploy() -> Scenario {

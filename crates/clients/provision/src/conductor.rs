@@ -15,6 +15,7 @@ mod erasure;
 mod file_requests;
 mod first_boot;
 mod image_check;
+mod kexec;
 mod live;
 mod lock;
 mod medium;
@@ -557,6 +558,8 @@ impl Inner {
                 step,
                 version,
             } => self.step(node, flow, number, step, version).await,
+            AgentCall::LoadKernel => self.load_kernel(node).await,
+            AgentCall::StartKernel => self.start_kernel(node).await,
             AgentCall::FinishDisk => self.finish_disk(node).await,
         }
     }

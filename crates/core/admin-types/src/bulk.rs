@@ -220,6 +220,9 @@ pub struct DeployRequest {
     /// has the former system.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_data: bool,
+    /// Start each system by kexec, if that is possible. It needs `[deploy] kexec`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub kexec: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]

@@ -63,6 +63,9 @@ pub struct InstalledSystem {
     pub port: Option<Box<str>>,
     pub started_at: Option<String>,
     pub address: Option<String>,
+    /// It was started by kexec, and baton has not restarted the machine since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub boot_loader_is_untried: bool,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]

@@ -621,6 +621,7 @@ impl Entry<'_> {
             }
             NodeChange::Handover(handover) => record.begin_handover(handover),
             NodeChange::NoLocalDisk(has_none) => record.set_no_local_disk(has_none),
+            NodeChange::Kexec(kexec) => record.kexec = kexec,
             NodeChange::AddedDisk => record.note_added_disk(),
             NodeChange::RemoteDisks(remote) => record.set_remote_disks(remote),
             NodeChange::Erased(erasure) => record.store_erasure(*erasure, self.at),
@@ -676,6 +677,7 @@ impl Entry<'_> {
                 record.kept.remove("instance_name");
                 record.instance_info = Json::EMPTY.into();
                 record.system = None;
+                record.kexec = None;
             }
             NodeChange::ForgetRamdisk => ramdisk::leave(record),
             NodeChange::ClaimIntent(id) => match &mut record.intent {

@@ -563,6 +563,9 @@ pub enum NodeChange {
     /// Give the operator the data of a disk that no erasure has seen.
     #[serde(serialize_with = "Since::<10>::unit_variant")]
     AddedDisk,
+    /// Set how far a deployment with kexec has come.
+    #[serde(serialize_with = "Since::<10>::variant")]
+    Kexec(Option<Box<crate::node::kexec::Kexec>>),
 }
 
 impl NodeChange {

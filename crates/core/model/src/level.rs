@@ -224,6 +224,8 @@ features! {
         UnnamedRemoteDisks,
         /// A rollout stores the network cards of the conductors.
         SparedHosts,
+        /// A ramdisk can have baton's addition, and start the installed system by kexec.
+        Kexec,
     }
 }
 

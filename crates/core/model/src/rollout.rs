@@ -109,6 +109,9 @@ pub struct Deployment {
     /// inspection can show that a machine without a port is such a host.
     #[serde(default, with = "Since::<10>")]
     pub spared_hosts: Vec<(Box<str>, Box<str>)>,
+    /// Whether the agent starts each system by kexec, if it can.
+    #[serde(default, with = "Since::<10>")]
+    pub kexec: bool,
 }
 
 /// The nodes for which no conductor can provide the deploy agent, by the cause.

@@ -79,6 +79,11 @@ pub struct DeployArgs {
     /// overwrites the whole disk of the present system, and no cleaning runs.
     #[arg(long, conflicts_with = "raid")]
     keep_data: bool,
+    /// Start each system by kexec, without a self-test. Its boot loader then has not run. A machine
+    /// on which that is not possible boots through its firmware. Experimental: it needs
+    /// `[deploy] kexec`.
+    #[arg(long)]
+    kexec: bool,
     /// Check the image, the keys and the nodes, and change nothing.
     #[arg(long)]
     dry_run: bool,
@@ -316,6 +321,7 @@ impl AdminClient {
             user_data,
             raid: args.raid,
             keep_data: args.keep_data,
+            kexec: args.kexec,
             wait_minutes: waits.then(|| args.wait.flatten().unwrap_or(WAIT_MINUTES)),
         };
         // Without a question too, no machine is deployed that the preview has not checked.

@@ -158,6 +158,10 @@ pub(super) fn node(
             _ => format!("has not reported a start{port}"),
         };
         line("system", text);
+        if system.boot_loader_is_untried {
+            let text = "has not run yet, because kexec has started the system; `baton power reboot` tries it";
+            line("boot loader", text.to_owned());
+        }
     }
     if let Some(held) = &node.held {
         let (expected, why) = (&held.expected, &held.explanation);

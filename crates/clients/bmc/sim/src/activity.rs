@@ -50,6 +50,8 @@ pub enum Event {
     },
     /// The agent has executed the command `system.lockdown`, which stops its API permanently.
     Lockdown,
+    /// The agent has started the installed system by kexec.
+    Kexec,
     /// A virtual medium was inserted.
     MediumInserted,
     /// A virtual drive was emptied.

@@ -80,6 +80,10 @@ pub enum Command {
     GetHardwareInfo,
     /// Returns the logs of the ramdisk.
     CollectSystemLogs,
+    /// Loads the kernel of the written disk. Only baton's addition has this command.
+    LoadKernel,
+    /// Jumps into that kernel, a second after the response. Only baton's addition has this command.
+    StartKernel,
 }
 
 impl Command {
@@ -118,6 +122,8 @@ impl Command {
             Self::FinalizeRescue { .. } => "rescue.finalize_rescue".into(),
             Self::GetHardwareInfo => "poll.get_hardware_info".into(),
             Self::CollectSystemLogs => "log.collect_system_logs".into(),
+            Self::LoadKernel => "baton.load_kernel".into(),
+            Self::StartKernel => "baton.start_kernel".into(),
         }
     }
 
@@ -177,7 +183,9 @@ impl Command {
             | Self::Sync
             | Self::Lockdown
             | Self::GetHardwareInfo
-            | Self::CollectSystemLogs => json!({}),
+            | Self::CollectSystemLogs
+            | Self::LoadKernel
+            | Self::StartKernel => json!({}),
         }
     }
 
@@ -188,7 +196,9 @@ impl Command {
             | Self::GetPartitionUuids
             | Self::Sync
             | Self::GetHardwareInfo
-            | Self::CollectSystemLogs => true,
+            | Self::CollectSystemLogs
+            | Self::LoadKernel
+            | Self::StartKernel => true,
             Self::ExecuteStep { .. }
             | Self::InstallBootloader { .. }
             | Self::Lockdown
@@ -208,7 +218,9 @@ impl Command {
             | Self::Sync
             | Self::Lockdown
             | Self::FinalizeRescue { .. }
-            | Self::GetHardwareInfo => true,
+            | Self::GetHardwareInfo
+            | Self::LoadKernel
+            | Self::StartKernel => true,
         }
     }
 }

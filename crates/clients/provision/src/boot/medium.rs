@@ -40,7 +40,7 @@ pub(super) fn build(
     loaders: &Loaders,
     esp: Option<Content>,
     kernel: Arc<Stored>,
-    ramdisk: Arc<Stored>,
+    ramdisk: Content,
     parameters: &Parameters,
 ) -> Result<Extents, String> {
     if loaders.isolinux.is_none() && esp.is_none() {
@@ -93,7 +93,7 @@ pub(super) fn build(
         add(AGENT_TLS_CONFIG, config.into_bytes().into());
     }
     add("vmlinuz", Content::Stored(kernel));
-    add("initrd", Content::Stored(ramdisk));
+    add("initrd", ramdisk);
     let iso = Iso {
         label,
         publisher: "",

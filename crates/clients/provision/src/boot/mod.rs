@@ -5,6 +5,7 @@
 //! conductor's file cache on disk, regardless of how many machines boot it. A medium refers to the
 //! stored files and does not copy them.
 
+mod addition;
 mod fat;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
@@ -74,6 +75,8 @@ pub enum BootImage {
         ramdisk: BootFile,
         /// `cpu_arch` of the node, which selects the boot loader of a medium.
         cpu_arch: Option<Box<str>>,
+        /// Whether the ramdisk gets the addition for kexec.
+        has_addition: bool,
     },
 }
 
@@ -180,6 +183,20 @@ impl BootPreparer {
         self.flights.join(file.clone(), begin).await
     }
 
+    /// Like [`Self::file`], for a ramdisk as the machine gets it.
+    pub(crate) async fn ramdisk(
+        &self,
+        file: &BootFile,
+        has_addition: bool,
+    ) -> Result<Content, BootError> {
+        let ramdisk = Content::Stored(self.file(file).await?);
+        Ok(if has_addition {
+            addition::append_to(ramdisk)
+        } else {
+            ramdisk
+        })
+    }
+
     /// Returns a text that is the same on all conductors that serve the same ramdisk for `image`.
     /// Each conductor has its own local files, and all get the same file from a server.
     pub(crate) async fn ramdisk_fingerprint(&self, image: &BootImage) -> Option<Box<str>> {
@@ -199,7 +216,7 @@ impl BootPreparer {
         image: &BootImage,
         parameters: &Parameters,
     ) -> Result<Extents, BootError> {
-        let (kernel, ramdisk, cpu_arch) = match image {
+        let (kernel, ramdisk, cpu_arch, has_addition) = match image {
             BootImage::Iso(iso) => {
                 let mut for_isos = self.clone();
                 for_isos.bytes_max = ISO_BYTES_MAX;
@@ -209,14 +226,16 @@ impl BootPreparer {
                 kernel,
                 ramdisk,
                 cpu_arch,
-            } => (kernel, ramdisk, cpu_arch),
+                has_addition,
+            } => (kernel, ramdisk, cpu_arch, *has_addition),
         };
         let esp = match self.loaders.esp(cpu_arch.as_deref())? {
             Some(Esp::Read(bytes)) => Some(bytes.clone().into()),
             Some(Esp::Remote(file)) => Some(Content::Stored(self.file(file).await?)),
             None => None,
         };
-        let (kernel, ramdisk) = tokio::join!(self.file(kernel), self.file(ramdisk));
+        let (kernel, ramdisk) =
+            tokio::join!(self.file(kernel), self.ramdisk(ramdisk, has_addition));
         medium::build(&self.loaders, esp, kernel?, ramdisk?, parameters)
             .map_err(|reason| BootError::Medium(reason.into()))
     }

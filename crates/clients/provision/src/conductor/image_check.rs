@@ -201,6 +201,7 @@ impl Inner {
                     kernel,
                     ramdisk,
                     cpu_arch,
+                    ..
                 } => Some((has_alternative, kernel, ramdisk, cpu_arch, is_network)),
                 // A BMC can fetch it without a conductor.
                 BootImage::Iso(_) => None,

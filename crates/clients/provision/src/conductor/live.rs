@@ -18,6 +18,7 @@ fn image(node: &NodeRecord, source: &Source) -> Result<BootImage, String> {
         Source::Image(id) => return Err(format!("the files of the image {id} are not known")),
         Source::Iso(iso) => BootImage::Iso(parse("boot_iso", iso)?),
         Source::Kernel(kernel, ramdisk) => BootImage::Kernel {
+            has_addition: false,
             kernel: parse("kernel", kernel)?,
             ramdisk: parse("ramdisk", ramdisk)?,
             cpu_arch: cpu_arch(node),

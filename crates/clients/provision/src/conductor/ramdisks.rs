@@ -2,7 +2,7 @@
 
 use crate::boot::{BootFile, BootImage};
 use baton_config::{BootFiles, Config};
-use baton_model::node::ramdisk::{boots_rescue_ramdisk, operator_iso_url};
+use baton_model::node::ramdisk::{Ramdisk, boots_rescue_ramdisk, operator_iso_url};
 use baton_model::node::record::NodeRecord;
 use serde_json::Value;
 
@@ -80,16 +80,22 @@ impl Ramdisks {
             kernel,
             ramdisk,
             cpu_arch,
+            has_addition: Ramdisk::of(node).is_some_and(|boot| boot.has_addition()),
         })
     }
 
     /// Returns the files for a machine without a node.
-    pub(super) fn for_discovery(&self, cpu_arch: Option<&str>) -> Option<BootImage> {
+    pub(super) fn for_discovery(
+        &self,
+        cpu_arch: Option<&str>,
+        has_addition: bool,
+    ) -> Option<BootImage> {
         let [kernel, ramdisk] = self.configured(cpu_arch);
         Some(BootImage::Kernel {
             kernel: kernel?,
             ramdisk: ramdisk?,
             cpu_arch: cpu_arch.map(Into::into),
+            has_addition,
         })
     }
 }

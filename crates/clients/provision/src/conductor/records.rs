@@ -217,7 +217,7 @@ impl Records {
         let url = &options.files_url;
         let image = options
             .ramdisks
-            .for_discovery(is_arm.then_some(ARM64))
+            .for_discovery(is_arm.then_some(ARM64), options.deploy.kexec)
             .ok_or(
                 "the node has no port, so its machine boots the default ramdisk; set deploy_kernel \
              and deploy_ramdisk in [conductor], or create a port",

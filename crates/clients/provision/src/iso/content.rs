@@ -14,6 +14,8 @@ pub(crate) enum Content {
     Bytes(Bytes),
     /// A file in the conductor's cache on disk. Such a file never changes.
     Stored(Arc<Stored>),
+    /// Several of these.
+    Joined(Extents),
 }
 
 impl Content {
@@ -21,6 +23,7 @@ impl Content {
         match self {
             Self::Bytes(bytes) => bytes.len() as u64,
             Self::Stored(stored) => stored.disk_bytes(),
+            Self::Joined(extents) => extents.bytes(),
         }
     }
 
@@ -34,6 +37,7 @@ impl Content {
                 Ok(count)
             }
             Self::Stored(stored) => stored.read_at(out, offset),
+            Self::Joined(extents) => extents.reader(offset).read(out),
         }
     }
 }
@@ -76,6 +80,16 @@ impl Extents {
     pub(crate) fn of(content: Content) -> Self {
         let bytes = content.bytes();
         Self::new(vec![Section::new(0, content)], bytes)
+    }
+
+    /// Returns the extents that have `first`, and `second` from the offset `start` on.
+    pub(crate) fn joined(first: Content, start: u64, second: Content) -> Self {
+        let bytes = start + second.bytes();
+        let second = Section {
+            start,
+            content: second,
+        };
+        Self::new(vec![Section::new(0, first), second], bytes)
     }
 
     pub(super) fn new(mut sections: Vec<Section>, bytes: u64) -> Self {

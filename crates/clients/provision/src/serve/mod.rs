@@ -347,16 +347,24 @@ impl Files {
         let is_agent = agent_key.is_some_and(|known| is_same(key, known.expose()));
         let report = |error: &BootError| self.attempts.report_failure(node, &error.to_string());
         Ok(match (name, &attempt.image) {
-            (["boot.iso" | "live.iso"], _) if is_boot => {
-                medium(self.medium(&attempt).await.inspect_err(report)?)
-            }
+            (["boot.iso" | "live.iso"], _) if is_boot => assembled(
+                Item::Medium,
+                self.medium(&attempt).await.inspect_err(report)?,
+            ),
             (["kernel"], BootImage::Kernel { kernel, .. }) if is_boot => {
                 let file = self.boots.file(kernel).await.inspect_err(report)?;
                 stored(Item::Kernel, file, accepts_gzip)
             }
-            (["ramdisk"], BootImage::Kernel { ramdisk, .. }) if is_boot => {
-                let file = self.boots.file(ramdisk).await.inspect_err(report)?;
-                stored(Item::Ramdisk, file, accepts_gzip)
+            (
+                ["ramdisk"],
+                BootImage::Kernel {
+                    ramdisk,
+                    has_addition,
+                    ..
+                },
+            ) if is_boot => {
+                let file = self.boots.ramdisk(ramdisk, *has_addition).await;
+                assembled(Item::Ramdisk, Extents::of(file.inspect_err(report)?))
             }
             (["images", name], _) if is_agent => {
                 let record = self.attempts.record(node).ok_or_else(gone)?;
@@ -548,14 +556,14 @@ fn text(text: impl Into<Bytes>) -> Response<Served> {
     response
 }
 
-fn medium(medium: Extents) -> Sendable {
+fn assembled(item: Item, extents: Extents) -> Sendable {
     Sendable {
-        item: Item::Medium,
+        item,
         kind: "application/octet-stream",
-        bytes: medium.bytes(),
+        bytes: extents.bytes(),
         encoding: None,
         supports_ranges: true,
-        open: Box::new(move |start| Box::new(medium.reader(start))),
+        open: Box::new(move |start| Box::new(extents.reader(start))),
     }
 }
 

@@ -268,6 +268,7 @@ async fn kernels_and_ramdisks_may_be_images_of_glance() {
         let (server, rig) = with(record).await;
         let mut attempt = served::attempt(&server);
         attempt.image = BootImage::Kernel {
+            has_addition: false,
             cpu_arch: None,
             kernel: BootFile::parse(&IMAGE.to_string()).unwrap(),
             ramdisk: BootFile::parse(&format!("glance://{IMAGE}")).unwrap(),

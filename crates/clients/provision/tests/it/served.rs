@@ -29,6 +29,7 @@ pub(super) fn attempt(server: &FileServer) -> Attempt {
         key: KEY.into(),
         agent_key: Some(Secret::new(AGENT_KEY.into())),
         image: BootImage::Kernel {
+            has_addition: false,
             kernel: file("/kernel"),
             ramdisk: file("/ramdisk"),
             cpu_arch: Some("x86_64".into()),

@@ -25,6 +25,7 @@ mod identity;
 mod inspection;
 mod job_lists;
 mod jobs;
+mod kexec;
 mod live_medium;
 mod offers;
 mod old_work;

@@ -14,6 +14,7 @@ use baton_model::hardware::{
 };
 use baton_model::inspection::report::is_inspecting;
 use baton_model::json::Json;
+use baton_model::level::Feature;
 use baton_model::machine::{
     AgentCall, BmcCommand, BootDevice, BootMode, BootOrder, Call, Flow, Network, PowerAction,
     ProvisionCall,
@@ -25,7 +26,7 @@ use baton_model::node::ramdisk::{self, BOOTS_MAX, BootMethod, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::forget_ramdisk;
 use baton_model::node::unfinished::Unfinished;
-use baton_model::node::{boot, early_boot};
+use baton_model::node::{boot, early_boot, kexec};
 use baton_model::object::Kind;
 use std::time::Duration;
 
@@ -224,6 +225,13 @@ pub(super) fn begin_boot(view: NodeView<'_>, boots: u32) -> Next {
         || Ramdisk::of(node).is_some_and(is_repeated)
     {
         Ramdisk::serve_any_machine(&mut info);
+    }
+    if view.context.settings.provided.kexec
+        && Feature::Kexec.is_in(view.context.level)
+        && !kexec::names_ramdisk(node)
+        && !is_unmanaged(view)
+    {
+        Ramdisk::record_addition(&mut info);
     }
     if early_boot::has_lock(node) {
         Ramdisk::record_early_boot(&mut info, boot::wanted_mode(node));

@@ -22,6 +22,7 @@ use baton_model::machine::{
 use baton_model::node::boot::unsupported;
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::imported::LACKS_DRIVE;
+use baton_model::node::kexec::{self, Kexec};
 use baton_model::node::power::{PowerCause, PowerState};
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
@@ -403,10 +404,15 @@ impl WorkKind for FlowWork {
             if let Some((work, max)) = limited {
                 changes.insert(0, NodeChange::CheckLimit { work, max });
             }
-            if matches!(verb, Verb::Deploy | Verb::Rebuild) && node.system.is_some() {
-                changes.push(NodeChange::Edit(NodeEdit::System(None)));
-            }
             if matches!(verb, Verb::Deploy | Verb::Rebuild) {
+                if node.system.is_some() {
+                    changes.push(NodeChange::Edit(NodeEdit::System(None)));
+                }
+                let wanted = arguments.contains_key(kexec::ARGUMENT);
+                let wanted = wanted.then(|| Box::new(Kexec::Wanted));
+                if wanted != node.kexec {
+                    changes.push(NodeChange::Kexec(wanted));
+                }
                 let hints = node.root_device_hints();
                 let doubt = hints.as_ref().and_then(impossible);
                 let doubt =

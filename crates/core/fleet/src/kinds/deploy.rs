@@ -45,6 +45,7 @@ use baton_model::ids::NodeId;
 use baton_model::image_facts::ImageFacts;
 use baton_model::json::Json;
 use baton_model::nic;
+use baton_model::node::kexec::{self, Kexec};
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::ramdisk::boots_iso;
@@ -90,6 +91,8 @@ pub struct Deploy {
     info: Map<String, Value>,
     provided: Provided,
     is_dry_run: bool,
+    /// Whether the machine tries the image for its model, and with it the boot loader.
+    is_canary: bool,
     widening: Option<Arc<Widening>>,
 }
 
@@ -127,6 +130,7 @@ pub fn parse(request: &DeployRequest) -> Result<Deployment, String> {
         awaited: BTreeSet::new(),
         allocations: BTreeSet::new(),
         spared_hosts: Vec::new(),
+        kexec: request.kexec,
     })
 }
 
@@ -223,7 +227,7 @@ impl Kind for Deploy {
                 ),
                 false => ("already deployed", Stage::Unchanged),
             };
-            return Ok(Step::Report(with_kept_disks(text, node), stage));
+            return Ok(Step::Report(result(text, node), stage));
         } else if is_awaited {
             return Err(node.last_error.as_deref().unwrap_or(CHANGED).into());
         }
@@ -271,14 +275,23 @@ impl Kind for Deploy {
                 true => "would be erased and deployed",
                 false => "would be deployed without cleaning",
             };
-            let lines = [outcome.to_owned()].into_iter();
+            let obstacle = kexec::obstacle(node, self.provided).filter(|_| self.wanted.kexec);
+            let obstacle =
+                obstacle.map(|reason| format!("would boot through the firmware, because {reason}"));
+            let lines = [outcome.to_owned()].into_iter().chain(obstacle);
             let text = Vec::from_iter(lines.chain(plan.warning_after_preview(view.state, node)))
                 .join("; ");
             return Ok(Step::Report(text, Stage::Unchanged));
         }
         let request = match verb {
             None => Request::SetInstance(self.patch(node, arrays)),
-            Some(verb @ (Verb::Deploy | Verb::Rebuild)) => Request::Provision(verb, plan.arguments),
+            Some(verb @ (Verb::Deploy | Verb::Rebuild)) => {
+                let mut arguments = plan.arguments;
+                if self.wanted.kexec && !self.is_canary {
+                    arguments.insert(kexec::ARGUMENT.to_owned(), true.into());
+                }
+                Request::Provision(verb, arguments)
+            }
             Some(verb @ (Verb::Delete | Verb::Provide)) => {
                 Request::Provision(verb, plan.cleaning_arguments(node, &self.wanted))
             }
@@ -301,8 +314,15 @@ impl Deploy {
             wanted,
             provided,
             is_dry_run,
+            is_canary: false,
             widening: None,
         }
+    }
+
+    /// Makes the kind that of a machine which tries the image for its model.
+    #[must_use]
+    pub(crate) fn with_canary(self, is_canary: bool) -> Self {
+        Self { is_canary, ..self }
     }
 
     /// Makes `operation` widen as its machines succeed.
@@ -394,18 +414,24 @@ impl Deploy {
         let minutes = u64::from(self.wanted.wait_minutes.unwrap_or_default());
         if let Some(started) = system.started {
             let text = format!("up at {}", started.address);
-            Ok(Step::Report(with_kept_disks(&text, node), Stage::Succeeded))
+            Ok(Step::Report(result(&text, node), Stage::Succeeded))
         } else if node.power_state == Some(PowerState::Off) && !node.is_locked() {
             Err("it is active, but was switched off before its system reported a start".into())
-        } else if view.elapsed.as_secs() >= minutes * 60 {
+        } else if view.elapsed.as_secs() < minutes * 60 {
+            Ok(Step::Wait(Some("booting")))
+        } else if node.has_untried_boot_loader() {
+            Err(format!(
+                "it is active, but its system has not reported a start in {minutes} min after kexec. \
+                 Look at its console. `baton power reboot` boots it through the firmware"
+            )
+            .into())
+        } else {
             Err(format!(
                 "it is active, but its system has not reported a start in {minutes} min. Check on its \
                  console that it boots, has a network, and reaches `http_url` of [deploy]. A second run \
                  waits for it again, unless it is in maintenance"
             )
             .into())
-        } else {
-            Ok(Step::Wait(Some("booting")))
         }
     }
 
@@ -548,6 +574,16 @@ impl Deploy {
             added.map(|(key, value)| json!({"op": "add", "path": path(key), "value": value}));
         removed.chain(added).collect()
     }
+}
+
+/// Returns the result of a deployed machine.
+fn result(text: &str, node: &NodeRecord) -> String {
+    let start = match node.kexec.as_deref() {
+        Some(Kexec::Started) => "; started by kexec".to_owned(),
+        Some(Kexec::Refused(reason)) => format!("; booted through the firmware: {reason}"),
+        _ => String::new(),
+    };
+    with_kept_disks(&format!("{text}{start}"), node)
 }
 
 /// Adds the remote disks that the agent's last boot has kept to the result of an operation.

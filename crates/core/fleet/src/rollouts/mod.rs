@@ -168,7 +168,10 @@ impl Driver {
                 },
             };
             let result = if let Some(wanted) = &settings.deployment {
+                let is_canary =
+                    wanted.canary && !pace::is_proven(self.state.copy().rollouts(), &machine);
                 let kind = Deploy::new(Arc::clone(wanted), runner.backend.provided(), false);
+                let kind = kind.with_canary(is_canary);
                 runner.run_stage(node, &kind, machine.stage).await
             } else if settings.erases {
                 erase(&runner, &rollout, &machine).await

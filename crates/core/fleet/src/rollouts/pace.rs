@@ -79,6 +79,12 @@ pub(super) fn start(
     })
 }
 
+/// Whether a machine of the same model has succeeded in the rollout of `machine`.
+pub(super) fn is_proven(rollouts: &Rollouts, machine: &Machine) -> bool {
+    let mut all = rollouts.machines(machine.id.rollout);
+    all.any(|one| one.stage == Stage::Succeeded && one.selected.model == machine.selected.model)
+}
+
 /// Whether machines of the rollout wait, and still get their turn.
 pub(super) fn has_turns(rollouts: &Rollouts, id: u32) -> bool {
     let status = rollouts.get(id).map(|rollout| rollouts.status(rollout));

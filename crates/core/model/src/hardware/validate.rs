@@ -43,6 +43,8 @@ pub struct Provided {
     pub disallows_bios: bool,
     /// `[conductor] disallowed_deployment_boot_modes` has `uefi`.
     pub disallows_uefi: bool,
+    /// `[deploy] kexec` is on.
+    pub kexec: bool,
     /// `[conductor] automated_clean` is off.
     pub skips_cleaning: bool,
     /// What automated cleaning does to the disks.

@@ -56,6 +56,10 @@ pub enum AgentCall {
     /// Shut down the agent's API. This is for a machine that stays powered on while it is connected
     /// to the networks of its instance. It is not an error if the agent is gone already.
     LockDown,
+    /// Load the kernel of the written disk for kexec. That changes nothing on the disk.
+    LoadKernel,
+    /// Jump into the loaded kernel.
+    StartKernel,
 }
 
 impl AgentCall {
@@ -69,6 +73,8 @@ impl AgentCall {
             Self::RunStep { .. } => "run step in the agent",
             Self::FinishDisk => "make the disk bootable",
             Self::LockDown => "lock the agent down",
+            Self::LoadKernel => "load the installed kernel",
+            Self::StartKernel => "start the installed kernel",
         }
     }
 }

@@ -122,6 +122,12 @@ pub enum CallResponse {
     /// Response to `PrepareMedium`: nothing was prepared, because the other conductor is running.
     #[serde(serialize_with = "Since::<9>::unit_variant")]
     ServedByPeer,
+    /// Response to `LoadKernel` and `StartKernel`: the agent has not jumped, and will not.
+    #[serde(serialize_with = "Since::<10>::variant")]
+    KexecRefused(Box<str>),
+    /// Response to `StartKernel`: the agent is silent, so it may have jumped.
+    #[serde(serialize_with = "Since::<10>::unit_variant")]
+    MayHaveJumped,
 }
 
 impl CallResponse {

@@ -18,6 +18,7 @@ pub mod inspected;
 pub mod intent;
 pub mod jobs;
 pub mod kept;
+pub mod kexec;
 pub mod keys;
 mod last_error;
 pub mod live;

@@ -233,6 +233,9 @@ struct Boot {
     /// A project that has lost the node since may have chosen this ramdisk.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_of_former_project: bool,
+    /// The ramdisk has baton's addition for kexec.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    has_addition: bool,
     /// The boot mode of an [early boot](super::early_boot).
     #[serde(skip_serializing_if = "Option::is_none")]
     early_mode: Option<BootMode>,
@@ -446,6 +449,13 @@ impl Ramdisk {
         self.boot.serves_any_machine
     }
 
+    /// Whether the ramdisk has baton's addition for kexec. Each conductor serves it accordingly,
+    /// whatever its own configuration.
+    #[must_use]
+    pub const fn has_addition(&self) -> bool {
+        self.boot.has_addition
+    }
+
     /// Returns the versions of the agent's hardware managers, if the agent has listed its steps for
     /// `flow`.
     pub fn listed(&self, flow: Flow) -> Option<&Json> {
@@ -474,6 +484,11 @@ impl Ramdisk {
     /// Stores in `info` that its boot [serves any machine](Self::serves_any_machine).
     pub fn serve_any_machine(info: &mut Map<String, Value>) {
         Boot::edit(info, |boot| boot.serves_any_machine = true);
+    }
+
+    /// Stores in `info` that its ramdisk [has the addition](Self::has_addition).
+    pub fn record_addition(info: &mut Map<String, Value>) {
+        Boot::edit(info, |boot| boot.has_addition = true);
     }
 
     /// Stores in `info` that its boot is [early](Self::is_early).

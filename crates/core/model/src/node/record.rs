@@ -273,6 +273,9 @@ pub struct NodeRecord {
     /// The disks that an erasure has to find, and the last erasure.
     #[serde(default, with = "Since::<8>")]
     pub disks: Option<Arc<crate::disks::DiskRecord>>,
+    /// Set if the last deployment has asked for kexec.
+    #[serde(default, with = "Since::<10>")]
+    pub kexec: Option<Box<super::kexec::Kexec>>,
 
     /// `name`
     pub name: Option<Box<str>>,

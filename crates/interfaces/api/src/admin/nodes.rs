@@ -153,6 +153,7 @@ pub(super) async fn show(
             port: system.port.as_ref().map(|port| port.mac.clone()),
             started_at: system.started.and_then(|started| time(started.at)),
             address: system.started.map(|started| started.address.to_string()),
+            boot_loader_is_untried: node.has_untried_boot_loader(),
         }),
     };
     Ok(JsonReply::of(&document))

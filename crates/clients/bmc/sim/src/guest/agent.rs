@@ -30,7 +30,7 @@ const LOOKUPS_MAX: u32 = 120;
 const REPORTS_MAX: u32 = 20;
 
 /// Runs the agent until the machine is powered off, or until a `system.lockdown` command stops the
-/// agent.
+/// agent. After kexec, this runs the installed system.
 pub(super) async fn run(
     guest: &Guest,
     kernel: &Kernel,
@@ -51,7 +51,12 @@ pub(super) async fn run(
     let listener = TcpListener::bind((address, 0)).await;
     let listener = listener.map_err(|error| error.to_string())?;
     let address = listener.local_addr().map_err(|error| error.to_string())?;
-    let agent = Arc::new(Agent::new(version, token.clone(), step));
+    let agent = Arc::new(Agent::new(
+        version,
+        token.clone(),
+        step,
+        kernel.has_addition,
+    ));
     let url = format!("{}://{address}", if tls { "https" } else { "http" });
     let mut heartbeat = json!({
         "callback_url": url, "agent_token": token, "agent_version": version.as_str(),
@@ -66,11 +71,15 @@ pub(super) async fn run(
     guest.record(Event::AgentStarted { token, url });
     let url = format!("{api}/v1/heartbeat/{node}");
     tokio::select! {
-        () = agent.serve(listener, acceptor, guest) => Ok(()),
-        () = agent.run_commands(guest) => Ok(()),
-        () = send_heartbeats(&agent, &url, &heartbeat) => Ok(()),
-        () = agent.locked_down() => Ok(()),
+        () = agent.serve(listener, acceptor, guest) => return Ok(()),
+        () = agent.run_commands(guest) => return Ok(()),
+        () = send_heartbeats(&agent, &url, &heartbeat) => return Ok(()),
+        () = agent.locked_down() => return Ok(()),
+        () = agent.jumped() => {}
     }
+    guest.record(Event::Kexec);
+    guest.change_disk(|disk| disk.is_booted = true);
+    guest.run_installed().await
 }
 
 /// Returns the hardware inventory of the machine.

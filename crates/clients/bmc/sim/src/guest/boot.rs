@@ -24,22 +24,29 @@ const FIRST_TRY: Duration = Duration::from_secs(2);
 /// begins at 1 s and grows by 1 s.
 const BOOTS_MAX: u64 = 10;
 
-/// The command-line parameters of the booted kernel.
-pub(super) struct Kernel(BTreeMap<String, String>);
+/// The booted kernel.
+pub(super) struct Kernel {
+    parameters: BTreeMap<String, String>,
+    /// Whether its ramdisk has baton's addition for kexec.
+    pub(super) has_addition: bool,
+}
 
 impl Kernel {
-    fn read(line: &str) -> Self {
-        let parameters = line.split_ascii_whitespace();
-        let pairs = parameters.filter_map(|one| one.split_once('='));
-        Self(
-            pairs
+    /// `files` has the ramdisk.
+    fn read(line: &str, files: &[u8]) -> Self {
+        const MARK: &[u8] = b"opt/baton/baton_kexec.py";
+        let words = line.split_ascii_whitespace();
+        let pairs = words.filter_map(|one| one.split_once('='));
+        Self {
+            parameters: pairs
                 .map(|(key, value)| (key.to_owned(), value.to_owned()))
                 .collect(),
-        )
+            has_addition: files.windows(MARK.len()).any(|window| window == MARK),
+        }
     }
 
     pub(super) fn get(&self, key: &str) -> Option<&str> {
-        self.0.get(key).map(String::as_str)
+        self.parameters.get(key).map(String::as_str)
     }
 }
 
@@ -114,6 +121,7 @@ pub(super) async fn from_medium(image: &str, loading: &Semaphore) -> Result<Kern
     // backslashes.
     Ok(Kernel::read(
         &String::from_utf8_lossy(line).replace('\\', ""),
+        &medium,
     ))
 }
 
@@ -202,8 +210,9 @@ async fn chained(first: &str, query: &str) -> Result<Target, String> {
         .parse::<Uri>()
         .map_err(|error| format!("{kernel}: {error}"))?;
     get(&kernel).await?;
-    if get(&ramdisk).await.is_err() {
-        get(&format!("{ramdisk}?direct")).await?;
-    }
-    Ok(Target::Kernel(Kernel::read(line)))
+    let ramdisk = match get(&ramdisk).await {
+        Ok(ramdisk) => ramdisk,
+        Err(_) => get(&format!("{ramdisk}?direct")).await?,
+    };
+    Ok(Target::Kernel(Kernel::read(line, &ramdisk)))
 }

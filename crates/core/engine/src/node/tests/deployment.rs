@@ -46,6 +46,8 @@ pub(super) struct Agent {
     prepared: u32,
     finished: u32,
     pub(super) rescued: u32,
+    /// Whether it has started the installed kernel.
+    pub(super) has_jumped: bool,
     /// The number of HTTP requests that inspection rules have made.
     pub(super) web_calls: u32,
     /// The base URL of another running conductor.
@@ -145,6 +147,22 @@ impl Agent {
             | ProvisionCall::PrepareMedium(_)
             | ProvisionCall::FindVif(_)
             | ProvisionCall::Agent(AgentCall::LockDown) => {}
+            ProvisionCall::Agent(AgentCall::LoadKernel) if self.fails == Some("load") => {
+                return Ok(CallResponse::KexecRefused(
+                    "its signature is refused".into(),
+                ));
+            }
+            ProvisionCall::Agent(AgentCall::LoadKernel) => {}
+            ProvisionCall::Agent(AgentCall::StartKernel) => {
+                return Ok(match self.fails {
+                    Some("start") => CallResponse::KexecRefused("no kernel is loaded".into()),
+                    Some("slow start") => CallResponse::Running("no answer yet".into()),
+                    _ if std::mem::replace(&mut self.has_jumped, true) => {
+                        CallResponse::MayHaveJumped
+                    }
+                    _ => CallResponse::Done,
+                });
+            }
             ProvisionCall::CallWeb(_) => {
                 self.web_calls += 1;
                 match self.fails {

@@ -46,7 +46,7 @@ impl World {
         self.work_with(verb, arguments, takeover)
     }
 
-    fn work_with(
+    pub(super) fn work_with(
         &mut self,
         verb: Verb,
         arguments: serde_json::Value,

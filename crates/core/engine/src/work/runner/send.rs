@@ -192,6 +192,9 @@ impl Work {
                 let info = boot::after_setting(ctx.node, order, true);
                 changes.extend(info.map(NodeChange::InternalInfo));
             }
+            if write.command.is_start() && ctx.node.has_untried_boot_loader() {
+                changes.push(NodeChange::Kexec(None));
+            }
             let intent = self.intent;
             changes.push(NodeChange::AnnounceWrite { intent, write });
             return Transition::Save(changes);

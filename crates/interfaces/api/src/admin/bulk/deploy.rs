@@ -88,6 +88,13 @@ impl Checked {
             return Err(AdminError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
         }
         let mut wanted = deploy::parse(request).map_err(AdminError::bad)?;
+        if wanted.kexec && !caller.provided().kexec {
+            let text = "--kexec needs `kexec = true` in the section [deploy] of each conductor.";
+            return Err(AdminError::conflict(text));
+        } else if wanted.kexec && !records.has(Feature::Kexec) {
+            let text = "--kexec needs feature level 10. Finish the upgrade of all conductors.";
+            return Err(AdminError::conflict(text));
+        }
         wanted.allocations =
             deploy::allocations(records, &plan.nodes, &bulk.select, wanted.overwrite);
         let may_be_host = |node: &Arc<NodeRecord>| {

@@ -68,10 +68,17 @@ pub(super) struct Agent {
     begun: Notify,
     pub(super) ended: Notify,
     lockdown: Notify,
+    has_addition: bool,
+    jump: Notify,
 }
 
 impl Agent {
-    pub(super) fn new(version: AgentVersion, token: String, step: Duration) -> Self {
+    pub(super) fn new(
+        version: AgentVersion,
+        token: String,
+        step: Duration,
+        has_addition: bool,
+    ) -> Self {
         Self {
             version,
             token,
@@ -81,6 +88,8 @@ impl Agent {
             begun: Notify::new(),
             ended: Notify::new(),
             lockdown: Notify::new(),
+            has_addition,
+            jump: Notify::new(),
         }
     }
 
@@ -88,6 +97,12 @@ impl Agent {
     /// heartbeats. The machine stays on.
     pub(super) async fn locked_down(&self) {
         self.lockdown.notified().await;
+        sleep(LOCKDOWN_DELAY).await;
+    }
+
+    /// Waits until the installed kernel takes the place of the ramdisk's.
+    pub(super) async fn jumped(&self) {
+        self.jump.notified().await;
         sleep(LOCKDOWN_DELAY).await;
     }
 
@@ -188,10 +203,10 @@ impl Agent {
         let flow = name.split('_').nth(1).unwrap_or_default();
         let is_service = flow == "service" && self.version == AgentVersion::V9;
         let lacks_system = extension == "system" && !self.version.locks_down();
+        let lacks_addition = extension == "baton" && !self.has_addition;
         let state = match name {
-            // The imitated agent version does not have the requested extension (`service` or
-            // `system`).
-            _ if is_service || lacks_system => {
+            // The imitated agent does not have the requested extension.
+            _ if is_service || lacks_system || lacks_addition => {
                 let text = format!("Not found: Extension with id {extension} not found.");
                 return (404, fault(&text));
             }
@@ -213,6 +228,11 @@ impl Agent {
                 guest.record(Event::Lockdown);
                 self.lockdown.notify_one();
                 State::Succeeded(Value::Null)
+            }
+            "load_kernel" => State::Succeeded(json!({ "refusal": null })),
+            "start_kernel" => {
+                self.jump.notify_one();
+                State::Succeeded(json!({ "refusal": null }))
             }
             "sync" => State::Succeeded(Value::Null),
             "get_hardware_info" => State::Succeeded(inventory(guest)),

@@ -2,8 +2,9 @@
 //! Source: Ironic `agent.py` and `ramdisk.py`.
 
 use super::agent_step::call_agent;
+use super::kexec;
 use crate::work::steps::step::{Outcome, Step, StepProgress, StepResult, StepRun, perform};
-use crate::work::{Action, Next, agent, files};
+use crate::work::{Action, ActionResponse, Next, agent, files};
 use baton_model::machine::{AgentCall, CallResponse, Network};
 use baton_model::node::live::Source;
 use baton_model::node::power::PowerState;
@@ -44,20 +45,33 @@ impl Step for FinishDisk {
 }
 
 /// Switches the machine off, connects it to the networks of its instance, and makes its disk the
-/// persistent boot device.
+/// persistent boot device. With kexec, the machine stays on.
 pub(super) struct TearDownAgent;
 
 impl Step for TearDownAgent {
     type Progress = ();
 
     fn begin(&self, run: StepRun<'_>) -> StepResult {
+        if let Some(planned) = kexec::begin(run.view) {
+            return planned;
+        }
         let mut actions = agent::end(run.view, Some(Network::Instance));
         actions.extend(agent::boot_written_disk(run.view));
         actions.push(Action::StartLater);
         perform(actions)
     }
 
-    fn finish(&self, run: StepRun<'_>, _: Option<CallResponse>) -> StepResult {
+    fn on_response(&self, _: StepRun<'_>, read: ActionResponse<'_>) -> Result<Next, String> {
+        Ok(match read.response {
+            CallResponse::KexecRefused(reason) => kexec::refuse(reason),
+            _ => Next::Continue,
+        })
+    }
+
+    fn finish(&self, run: StepRun<'_>, last: Option<CallResponse>) -> StepResult {
+        if kexec::is_running(run.view.node) {
+            return kexec::finish(run, last.as_ref());
+        }
         let power = run.power_change(agent::stopped(run.view.node));
         run.done(vec![power])
     }

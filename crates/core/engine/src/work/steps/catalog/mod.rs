@@ -10,6 +10,7 @@ mod deploy;
 mod fake;
 mod firmware;
 mod fixed_jobs;
+mod kexec;
 mod pause;
 mod power;
 pub(crate) mod raid;

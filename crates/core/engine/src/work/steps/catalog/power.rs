@@ -73,7 +73,9 @@ impl Step for BootInstance {
     }
 
     fn begin(&self, run: StepRun<'_>) -> StepResult {
-        if run.view.node.disable_power_off {
+        if run.view.node.has_untried_boot_loader() {
+            return Switch(PowerRequest::On).finish(run, None);
+        } else if run.view.node.disable_power_off {
             // The machine was not switched off, so it still runs the ramdisk and needs a restart.
             return perform(agent::start(run.view));
         }
