@@ -93,6 +93,7 @@ nav:
       - docs/reference/configuration.md
       - docs/reference/driver-info.md
       - docs/reference/inventory-files.md
+      - docs/reference/network-files.md
       - docs/reference/tenant-fields.md
       - docs/reference/provision-states.md
       - docs/reference/metrics.md

@@ -14,6 +14,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
         "Change machines",
         &[
             "enroll",
+            "inspect",
             "qualify",
             "deploy",
             "password",

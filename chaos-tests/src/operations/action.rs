@@ -84,6 +84,8 @@ pub enum Action {
     Abort,
     /// `baton adopt`
     Adopt,
+    /// `baton inspect`
+    Inspect,
 }
 
 impl Action {
@@ -147,6 +149,10 @@ impl Action {
             Self::Enroll => {
                 (node.provision_state, node.power_state) = (State::Enroll, Some(PowerState::Off));
             }
+            Self::Inspect => {
+                (node.provision_state, node.power_state) =
+                    (State::Available, Some(PowerState::Off));
+            }
             Self::Baseline => node.traits = vec![BASELINE.into()],
             _ => {}
         }
@@ -195,6 +201,7 @@ impl Action {
             Self::Remove => "bulk/remove",
             Self::Abort => "bulk/abort",
             Self::Adopt => "bulk/adopt",
+            Self::Inspect => "bulk/inspect",
             Self::Rescue => {
                 body["rescue_password"] = "secret".into();
                 "bulk/rescue"
@@ -239,7 +246,7 @@ impl Action {
             }
             Self::Rescue => runs_in(State::Rescue),
             Self::Unrescue => runs_in(State::Active),
-            Self::Enroll => machine.has_sent_inventory,
+            Self::Enroll | Self::Inspect => machine.has_sent_inventory,
             _ => self.has_effect(machine, 0, true),
         }
     }
@@ -278,6 +285,12 @@ impl Action {
             Self::Remove => !has_node,
             Self::Abort => !has_started && node.provision_state == State::CleanFailed,
             Self::Adopt => !has_started && node.provision_state == State::Active,
+            Self::Inspect => {
+                has_started
+                    && machine.has_sent_inventory
+                    && node.provision_state == State::Available
+                    && !hardware.is_on()
+            }
             Self::Baseline => hardware.bios()["Hyperthreading"] == "On",
         }
     }

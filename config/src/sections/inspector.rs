@@ -87,7 +87,8 @@ section! {
     /// rows does not have four items.
     extra_hardware_strict: bool = false;
     /// Further kernel parameters for inspection and discovery, such as
-    /// `ipa-inspection-collectors=default,pci-devices`.
+    /// `ipa-inspection-collectors=default,pci-devices,lldp`. Without that parameter, the agent runs
+    /// the first two collectors.
     extra_kernel_params: String = "";
     /// Power off the machine when the agent has inspected it. With `deploy.fast_track` it stays on
     /// in any case.

@@ -2,6 +2,7 @@
 
 #![expect(clippy::expect_used, clippy::unwrap_used, reason = "helpers of tests")]
 
+mod delivery;
 mod kexec;
 mod mistakes;
 mod recipes;

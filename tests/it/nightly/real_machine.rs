@@ -2,7 +2,7 @@
 //! disk. The test then checks that the installed operating system responds. There are two variants:
 //! BIOS with virtual media, and UEFI with iPXE. The iPXE variant uses the dnsmasq configuration
 //! from `docs/how-to/deployment.md`. A further test boots the same operating system from a volume
-//! of a real iSCSI target. Four more use what `baton setup` writes; two log in over SSH.
+//! of a real iSCSI target. The others use what `baton setup` writes.
 //!
 //! `tests/machine/build` builds the kernel, ramdisk and disk image from packages. A simulated
 //! Redfish BMC controls the virtual machine.
@@ -530,6 +530,52 @@ impl Rack {
         )
     }
 
+    fn baton(&self, line: &str) -> String {
+        succeeds(&mut self.command(BATON, &format!("{line} --config c1/baton.toml")))
+    }
+
+    /// Deploys an image of the tools with the SSH key.
+    fn deploy(&self, image: &str, options: &str) -> String {
+        let path = format!("c1/images/{image}");
+        std::fs::copy(self.tools.join(image), self.dir.path().join(&path)).unwrap();
+        self.baton(&format!(
+            "deploy vm --image {path} --ssh-key key.pub {options}"
+        ))
+    }
+
+    /// Asserts that the running system has [`ADDRESS`] in a VLAN on a bond of two ports.
+    fn assert_bond_with_vlan(&self) {
+        let links: Vec<Value> =
+            serde_json::from_str(&self.ssh(ADDRESS, "ip -details -json address")).unwrap();
+        let tagged = links
+            .iter()
+            .find(|link| link["addr_info"][0]["local"] == ADDRESS)
+            .unwrap();
+        assert_eq!(
+            (
+                &tagged["linkinfo"]["info_data"]["id"],
+                &tagged["addr_info"][0]["prefixlen"]
+            ),
+            (&json!(120), &json!(24))
+        );
+        let bond = links
+            .iter()
+            .find(|link| link["ifname"] == tagged["link"])
+            .unwrap();
+        let options = &bond["linkinfo"]["info_data"];
+        assert_eq!(
+            (&options["mode"], &options["miimon"]),
+            (&json!("active-backup"), &json!(100))
+        );
+        assert_eq!(
+            links
+                .iter()
+                .filter(|link| link["master"] == bond["ifname"])
+                .count(),
+            2
+        );
+    }
+
     fn fetch(&self, url: &str) -> Option<String> {
         let mut curl = self.command("curl", &format!("-sf -m 5 --noproxy * http://{url}"));
         let (is_success, body) = outcome(&mut curl);
@@ -631,10 +677,11 @@ fn three_commands_lead_to_an_ssh_login_with_secure_boot_and_a_dark_first_port() 
     assert_eq!(shown.matches("/device/vendor").count(), 2, "{shown}");
 }
 
-#[test]
-#[ignore = "needs root"]
-fn the_running_system_has_the_disk_the_bond_and_the_address_of_the_plan() {
-    const ADDRESS: &str = "192.168.78.7";
+/// The address of a system in VLAN 120.
+const ADDRESS: &str = "192.168.78.7";
+
+/// Returns a rack for a machine with two ports, in which this host is `192.168.78.1` in VLAN 120.
+fn rack_with_vlan() -> Rack {
     let mut rack = Rack::set_up(&format!("{NETWORK}.100-{NETWORK}.129"));
     build(&rack.tools, "build-cloud-image");
     rack.namespace.ip(&[
@@ -649,16 +696,84 @@ fn the_running_system_has_the_disk_the_bond_and_the_address_of_the_plan() {
     let vlan = Path::new(BOOT).with_file_name("vlan");
     rack.start(rack.command(vlan.to_str().unwrap(), "trunk access 120"));
     rack.start_conductor();
+    rack
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_system_runs_on_a_mirror_with_the_bond_and_the_vlan_of_a_network_file() {
+    let mut rack = rack_with_vlan();
+    rack.enroll(&[
+        ("SECOND_TAP", "second"),
+        ("DISKS", "SECOND"),
+        ("DISK_SIZE", "5G"),
+    ]);
+    rack.write(
+        "rack.yaml",
+        r#"network:
+  ethernets: {front: {match: {driver: virtio_net}}}
+  bonds: {bond0: {interfaces: [front], parameters: {mode: active-backup}}}
+  vlans: {a: {id: 120, link: bond0, addresses: ["{extra/address}"], routes: [{to: default, via: 192.168.78.1}]}}
+"#,
+    );
+    rack.baton(&format!(
+        "edit vm --set inspect_interface=agent --set extra/address={ADDRESS}/24"
+    ));
+    rack.baton("inspect vm");
+    let printed = rack.deploy("cloud.raw", "--mirror --network rack.yaml --wait=15");
+    assert!(printed.contains(&format!("up at {ADDRESS}")), "{printed}");
+
+    let disks = rack.ssh(
+        ADDRESS,
+        "lsblk -lsno TYPE $(findmnt -no SOURCE /); cat /proc/mdstat",
+    );
+    assert!(
+        disks.contains("raid1") && disks.matches("disk").count() == 2,
+        "{disks}"
+    );
+    rack.assert_bond_with_vlan();
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_system_starts_by_kexec_unless_its_kernel_is_refused() {
+    let mut rack = Rack::set_up(&format!("{NETWORK}.100-{NETWORK}.129"));
+    let config = rack.read("c1/baton.toml");
+    rack.write(
+        "c1/baton.toml",
+        &config.replace("[deploy]\n", "[deploy]\nkexec = true\n"),
+    );
+    rack.start_conductor();
+    rack.enroll(&[]);
+    let is_started_by = |loader: &str| {
+        let leases = rack.read("c1/leases");
+        let url = format!("{}/loader", leases.split(' ').nth(2).unwrap());
+        until(loader, || {
+            rack.fetch(&url).filter(|found| found.trim() == loader)
+        });
+    };
+    let printed = rack.deploy("disk.raw", "--kexec");
+    assert!(printed.contains("started by kexec"), "{printed}");
+    is_started_by("kexec");
+    rack.baton("power reboot vm");
+    is_started_by("firmware");
+
+    let printed = rack.deploy("refused.raw", "--kexec --overwrite");
+    assert!(printed.contains("through the firmware"), "{printed}");
+    is_started_by("firmware");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn the_running_system_has_the_disk_the_bond_and_the_address_of_the_plan() {
+    let mut rack = rack_with_vlan();
     rack.enroll(&[("SECOND_TAP", "second"), ("DISKS", "DATA ROOT")]);
-    let baton =
-        |line: &str| succeeds(&mut rack.command(BATON, &format!("{line} --config c1/baton.toml")));
+    let baton = |line: &str| rack.baton(line);
     let api = |line: &str| serde_json::from_str::<Value>(&baton(&format!("api {line}"))).unwrap();
 
     // The BMC is simulated, so the agent has to find the disks.
     baton("edit vm --set inspect_interface=agent");
-    baton("api -X PUT /v1/nodes/vm/states/provision -f target=inspect");
-    let state = || api("/v1/nodes/vm")["provision_state"].take();
-    until("the inspection", || (state() == "manageable").then_some(()));
+    baton("inspect vm");
     let address =
         json!({"address": format!("{ADDRESS}/24"), "gateway": "192.168.78.1", "vlan": 120});
     baton(&format!(
@@ -704,34 +819,7 @@ fn the_running_system_has_the_disk_the_bond_and_the_address_of_the_plan() {
     let show = |line: &str| rack.ssh(ADDRESS, line).trim().to_owned();
     assert_eq!(show("hostname; cat /etc/greeting"), "vm\nhello");
     assert_eq!(show("lsblk -sno SERIAL $(findmnt -no SOURCE /)"), "ROOT");
-    let links: Vec<Value> = serde_json::from_str(&show("ip -details -json address")).unwrap();
-    let tagged = links
-        .iter()
-        .find(|link| link["addr_info"][0]["local"] == ADDRESS)
-        .unwrap();
-    assert_eq!(
-        (
-            &tagged["linkinfo"]["info_data"]["id"],
-            &tagged["addr_info"][0]["prefixlen"]
-        ),
-        (&json!(120), &json!(24))
-    );
-    let bond = links
-        .iter()
-        .find(|link| link["ifname"] == tagged["link"])
-        .unwrap();
-    let options = &bond["linkinfo"]["info_data"];
-    assert_eq!(
-        (&options["mode"], &options["miimon"]),
-        (&json!("active-backup"), &json!(100))
-    );
-    assert_eq!(
-        links
-            .iter()
-            .filter(|link| link["master"] == bond["ifname"])
-            .count(),
-        2
-    );
+    rack.assert_bond_with_vlan();
 }
 
 #[test]

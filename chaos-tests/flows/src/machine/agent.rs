@@ -100,6 +100,8 @@ fn steps(flow: Flow) -> AgentSteps {
         steps: STEPS.map(describe).into(),
         version: Json::EMPTY,
         port: None,
+        cards: Vec::new(),
+        boot_mode: None,
         of_cleaning: (flow == Flow::Deploy).then(|| Box::new(steps(Flow::Clean))),
         remote_disks: None,
         inventory: baton_model::disks::DiskInventory::default(),

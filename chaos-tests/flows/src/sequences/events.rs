@@ -184,6 +184,7 @@ impl Event {
             | Action::Unrescue
             | Action::Abort
             | Action::Adopt
+            | Action::Inspect
             | Action::Retire
             | Action::Unretire => vec![Self::Selected(action)],
             // Only a system that hangs tells these from their hard forms, and only seeds have one.
@@ -223,6 +224,7 @@ impl Event {
             Action::Deploy
             | Action::Abort
             | Action::Adopt
+            | Action::Inspect
             | Action::Rescue
             | Action::Unrescue
             | Action::Retire

@@ -24,6 +24,7 @@ mod ramdisks;
 mod read_only;
 mod records;
 mod steps;
+mod system_network;
 mod volumes;
 
 use crate::agent::{Agent, AgentClient, AgentOptions, Command, CommandReport, CommandState};

@@ -50,6 +50,11 @@ pub struct DeployPreview {
 #[serde(deny_unknown_fields)]
 pub struct UserData {
     pub user_data: String,
+    /// The URL of the image, whose name tells which program reads the user data.
+    pub image: Option<String>,
+    /// Whether the deployment has no SSH keys.
+    #[serde(default)]
+    pub without_keys: bool,
 }
 
 /// What cloud-init would drop or misread.
@@ -124,6 +129,12 @@ pub struct PreviewQuery {
     /// For `deploy`: show what `keep_data` does.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_data: bool,
+    /// For `deploy`: show what `mirror` does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub mirror: bool,
+    /// For `deploy`: show the addresses and the cards of this network file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub network: Option<String>,
 }
 
 /// The options of a bulk action that are in its query.
@@ -223,6 +234,12 @@ pub struct DeployRequest {
     /// Start each system by kexec, if that is possible. It needs `[deploy] kexec`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub kexec: bool,
+    /// Install on a new software mirror of the two smallest disks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub mirror: bool,
+    /// The network of all machines, in netplan's syntax.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub network: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]

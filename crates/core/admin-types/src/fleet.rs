@@ -240,3 +240,24 @@ pub struct NodeChanged {
 pub struct NodeGone {
     pub uuid: Uuid,
 }
+
+impl Details {
+    /// Returns the static address. A tenant can write it, and SSH would take some texts for options.
+    #[must_use]
+    pub fn static_ip(&self) -> Option<std::net::IpAddr> {
+        let text = self.static_address["address"].as_str()?;
+        text.split('/').next()?.parse().ok()
+    }
+}
+
+impl std::fmt::Display for DiskDetails {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} GB", self.size / 1_000_000_000)?;
+        self.model
+            .iter()
+            .try_for_each(|model| write!(f, " {model}"))?;
+        self.serial
+            .iter()
+            .try_for_each(|serial| write!(f, " ({serial})"))
+    }
+}

@@ -9,7 +9,7 @@ use crate::kinds::deploy::{self, check_node};
 use crate::kinds::release::Release;
 use crate::kinds::rescue::Rescue;
 use crate::kinds::retire::{Retire, removal_effect};
-use crate::kinds::{Action, selector_names};
+use crate::kinds::{Action, inspect, selector_names};
 use baton_admin_types::FailureCause;
 use baton_model::disks::{Occasion, RemoteUse};
 use baton_model::hardware::Provided;
@@ -17,6 +17,7 @@ use baton_model::ids::WallMs;
 use baton_model::machine::Flow;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::verdict::{self, Initiator, decide};
+use baton_model::rollout::Deployment;
 use baton_model::state::ClusterState;
 use baton_model::stored_inventory::inspected_disks;
 use std::collections::BTreeMap;
@@ -69,6 +70,7 @@ impl Action {
             Self::Unrescue => check_first(&Rescue::End, view),
             Self::Abort => check_first(&Abort, view),
             Self::Adopt => check_first(&Adopt, view),
+            Self::Inspect => inspect::check(view),
             Self::Retire => check_first(&Retire::Begin(None), view),
             Self::Remove => check_first(&Retire::Remove { is_named, provided }, view),
             _ => Ok(()),
@@ -121,14 +123,14 @@ impl Action {
         select: &str,
         nodes: &[Arc<NodeRecord>],
         provided: Provided,
-        keeps_data: bool,
+        wanted: &Deployment,
     ) -> Vec<FailureCause> {
         let overwrites = self == Self::Erase;
         let effect = |node: &NodeRecord| match self {
             Self::Release | Self::Erase => {
                 Some(Release::new(node, overwrites).effect(node, provided))
             }
-            Self::Deploy => Some(deploy::effect(state, node, provided, keeps_data)),
+            Self::Deploy => Some(deploy::effect(state, node, provided, wanted)),
             Self::Remove => Some(removal_effect(node, selector_names(select, node), provided)),
             _ => None,
         };

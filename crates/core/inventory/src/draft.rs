@@ -22,6 +22,7 @@ pub(crate) enum Field {
     Name,
     Uuid,
     Rack,
+    Serial,
     Bmc,
     BmcPort,
     Protocol,
@@ -103,6 +104,7 @@ impl Draft {
             Field::Name => self.machine.name = Some(name(text)?),
             Field::Uuid => self.insert("uuid", uuid(text)?),
             Field::Rack => self.machine.rack = Some(text.into()),
+            Field::Serial => self.machine.serials.push(text.into()),
             Field::Bmc => {
                 self.machine.bmc = Some(address::bmc(text)?);
                 self.boot_as_in(Url::split(text).prefix);

@@ -66,6 +66,8 @@ pub(crate) struct Layout {
     pub(crate) columns: Vec<Column>,
     /// The positions and titles of the other columns that may name the disk of the system.
     pub(crate) disks: Vec<(usize, String)>,
+    /// The positions of the columns `extra/KEY`, with their keys.
+    pub(crate) extras: Vec<(usize, String)>,
     /// The number of columns up to the last title.
     pub(crate) titled: usize,
     /// The number of cells in the header, including empty ones.
@@ -145,6 +147,15 @@ pub(crate) fn find_start(records: &[Record<'_>]) -> Option<Start> {
     best
 }
 
+/// Returns the key in a title such as `extra/asset`. The static address is no text, and has its own
+/// columns.
+fn extra_key(title: &str) -> Option<&str> {
+    let (field, key) = title.split_once('/')?;
+    let key = key.trim();
+    let is_key = !key.is_empty() && !key.contains('/') && key != "static_address";
+    (field.trim().eq_ignore_ascii_case("extra") && is_key).then_some(key)
+}
+
 /// The name of a column in a spreadsheet.
 pub(crate) fn letters(index: usize) -> String {
     let letter = ('A'..='Z').nth(index % 26).unwrap_or('?');
@@ -186,6 +197,7 @@ impl Layout {
             format: Some(format),
             columns: columns.iter().map(column).collect(),
             disks: Vec::new(),
+            extras: Vec::new(),
             titled,
             width: titled,
             is_padded: is_padded(record),
@@ -274,6 +286,10 @@ impl Layout {
                 continue;
             }
             layout.titled = index + 1;
+            if let Some(key) = extra_key(header.text(index)) {
+                layout.extras.push((index, key.to_owned()));
+                continue;
+            }
             let needs_address = |field: &Field| {
                 matches!(
                     field,

@@ -99,6 +99,8 @@ pub struct Machine {
     pub password: Option<Secret<String>>,
     /// Its rack, as the file writes it.
     pub rack: Option<String>,
+    /// Its serial numbers. A list can have several, such as that of the board and a service tag.
+    pub serials: Vec<String>,
     /// Its network cards, as bodies for `POST /v1/ports` without `node_uuid`. `address` is in lower
     /// case with colons.
     pub ports: Vec<Map<String, Value>>,

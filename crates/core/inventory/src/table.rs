@@ -6,6 +6,8 @@ use crate::draft::{Draft, Field};
 use crate::layout::{Layout, find_start, has_address};
 use crate::list::{FileError, Inventory, List, ROWS_MAX, joined};
 use crate::machine::{Machine, Place};
+use baton_model::text::one_line;
+use baton_model::url::MASK;
 
 /// The header must be among this many records. Titles and notes above it take a few.
 pub(crate) const START_RECORDS_MAX: usize = 50;
@@ -137,7 +139,11 @@ fn machine(
             continue;
         };
         let error = |cause| format!("{}: {cause}", column.label);
-        let value = cell.value(column.field, layout.is_padded).map_err(error)?;
+        let value = match cell.value(column.field, layout.is_padded) {
+            // It is only compared, so a number that a spreadsheet has damaged fails no row.
+            Err(_) if column.field == Field::Serial => continue,
+            value => value.map_err(error)?,
+        };
         if !value.is_empty() {
             draft.set(column.field, value).map_err(error)?;
         }
@@ -147,6 +153,18 @@ fn machine(
                 "some passwords look like numbers or dates: if a spreadsheet saved this file, \
                  check that it has not changed them, for example by removing leading zeros",
             );
+        }
+    }
+    for (index, key) in &layout.extras {
+        let cell = record.cells.get(*index);
+        let value = cell
+            .map(|cell| cell.value(Field::Name, layout.is_padded))
+            .transpose();
+        let value =
+            value.map_err(|cause| format!("column `extra/{}`: {cause}", one_line(key, 40)))?;
+        // An export has masked secrets.
+        if let Some(value) = value.filter(|value| !value.is_empty() && !value.contains(MASK)) {
+            draft.insert_in("extra", key, value);
         }
     }
     let mut disk = DiskKeys::default();

@@ -167,6 +167,7 @@ fn of_machine(key: &str) -> Option<(Field, Rank)> {
         "hostname" | "nodename" => Field::Name,
         "uuid" | "nodeuuid" => Field::Uuid,
         "rack" | "rackname" | "rackid" | "rackno" | "racknumber" | "cabinet" => Field::Rack,
+        "serial" | "serialnumber" | "serialno" | "sn" | "servicetag" => Field::Serial,
         "pmtype" | "powertype" => Field::Protocol,
         "netmask" | "mask" | "subnetmask" | "ipv4subnetmask" | "prefixlength" => Field::Netmask,
         "gateway" | "gw" | "defaultgateway" | "ipv4gateway" => Field::Gateway,
@@ -198,7 +199,9 @@ pub(crate) fn choose(meanings: &mut [Option<(Field, Rank)>]) -> Result<(), (usiz
         .enumerate()
         .filter_map(|(at, meaning)| Some((at, (*meaning)?)))
         .collect();
-    known.retain(|(_, (field, _))| !matches!(field, Field::Mac | Field::Nameservers));
+    known.retain(|(_, (field, _))| {
+        !matches!(field, Field::Mac | Field::Nameservers | Field::Serial)
+    });
     known.sort_by_key(|(_, (_, rank))| std::cmp::Reverse(*rank));
     let mut chosen: Vec<(usize, Field, Rank)> = Vec::new();
     for (at, (field, rank)) in known {

@@ -3,6 +3,7 @@
 //!
 //! Sources: cloud-init's `user_data.py` and `handlers`.
 
+use crate::distribution::Program;
 use crate::ssh_key::is_complete;
 use mailparse::ParsedMail;
 use serde_json::{Map, Value};
@@ -65,11 +66,44 @@ pub fn normalized(text: &str) -> String {
     }
 }
 
-/// Returns what cloud-init would drop or misread. There is no warning for a configuration of
-/// Ignition.
+/// The warnings so far.
+struct Found {
+    warnings: Vec<String>,
+    /// Whether the deployment has SSH keys of its own.
+    has_keys: bool,
+}
+
+impl Found {
+    fn push(&mut self, warning: String) {
+        self.warnings.push(warning);
+    }
+
+    fn add_doubts(&mut self, config: &Value, is_template: bool, name: &str) {
+        let doubts = doubts(config, is_template, self.has_keys);
+        self.warnings
+            .extend(doubts.map(|doubt| doubt.replace("NAME", name)));
+    }
+}
+
+/// Returns what the program of an image would drop or misread. `program` is `None` if the image is
+/// unknown. There is no warning for a configuration of Ignition.
 #[must_use]
-pub fn warnings(text: &str) -> Vec<String> {
-    let (text, mut found) = (normalized(text), Vec::new());
+pub fn warnings(text: &str, program: Option<Program>, has_keys: bool) -> Vec<String> {
+    let text = normalized(text);
+    let is_for_talos =
+        || text.lines().any(|line| line.trim_end() == "machine:") && form_of(&text).is_none();
+    match program {
+        Some(Program::Talos) if text.starts_with("#cloud-config") => {
+            return vec!["Talos ignores user data that begins with `#cloud-config`".to_owned()];
+        }
+        Some(Program::Talos | Program::CloudbaseInit) => return Vec::new(),
+        None if is_for_talos() => return Vec::new(),
+        Some(Program::CloudInit | Program::Ignition) | None => {}
+    }
+    let mut found = Found {
+        warnings: Vec::new(),
+        has_keys,
+    };
     let has_headers = text
         .get(..4096)
         .unwrap_or(&text)
@@ -89,7 +123,7 @@ pub fn warnings(text: &str) -> Vec<String> {
     } else if json["ignition"].is_null() {
         check(&text, form_of(&text), "the user data", 0, &mut found);
     }
-    found
+    found.warnings
 }
 
 fn form_of(text: &str) -> Option<Form> {
@@ -111,7 +145,7 @@ fn form_of_type(media_type: &str) -> Form {
     found.map_or(Form::Other, |(.., form)| *form)
 }
 
-fn check_part(part: &ParsedMail<'_>, name: &str, found: &mut Vec<String>) {
+fn check_part(part: &ParsedMail<'_>, name: &str, found: &mut Found) {
     let (text, media_type) = (part.get_body().unwrap_or_default(), &*part.ctype.mimetype);
     let form = match form_of_type(media_type) {
         _ if UNTYPED.contains(&media_type) => form_of(&text),
@@ -126,7 +160,7 @@ fn check_part(part: &ParsedMail<'_>, name: &str, found: &mut Vec<String>) {
     check(&text, form, name, 0, found);
 }
 
-fn check(text: &str, form: Option<Form>, name: &str, depth: usize, found: &mut Vec<String>) {
+fn check(text: &str, form: Option<Form>, name: &str, depth: usize, found: &mut Found) {
     match form {
         None => {
             let lines = (1..).zip(text.lines());
@@ -160,7 +194,7 @@ fn check(text: &str, form: Option<Form>, name: &str, depth: usize, found: &mut V
                 // What does not parse without its variables may still be a valid template.
                 Some(Form::Config) => {
                     let config = yaml(&without_jinja(rest)).unwrap_or_default();
-                    found.extend(doubts(&config, true).map(|doubt| doubt.replace("NAME", name)));
+                    found.add_doubts(&config, true, name);
                 }
                 _ => {}
             }
@@ -168,8 +202,8 @@ fn check(text: &str, form: Option<Form>, name: &str, depth: usize, found: &mut V
         Some(Form::Config) => match yaml(text) {
             Ok(Value::Null) => {}
             Ok(config @ Value::Object(_)) => {
-                found.extend(doubts(&config, false).map(|doubt| doubt.replace("NAME", name)));
-                found.extend(misspelled(&config).map(|key| {
+                found.add_doubts(&config, false, name);
+                found.warnings.extend(misspelled(&config).map(|key| {
                     format!("cloud-init ignores a key in {name} that is nearly `{key}`; check its spelling")
                 }));
             }
@@ -250,7 +284,7 @@ fn misspelled(config: &Value) -> impl Iterator<Item = &'static str> {
 }
 
 /// Returns what a valid configuration probably does not mean to do. `NAME` stands for its name.
-fn doubts(config: &Value, is_template: bool) -> impl Iterator<Item = &'static str> {
+fn doubts(config: &Value, is_template: bool, has_keys: bool) -> impl Iterator<Item = &'static str> {
     let names_default = |one: &Value| {
         let names = one.as_str().or(one["name"].as_str()).unwrap_or_default();
         names.split(',').any(|name| name.trim() == "default") || one.get("default").is_some()
@@ -274,7 +308,9 @@ fn doubts(config: &Value, is_template: bool) -> impl Iterator<Item = &'static st
         ),
         (
             // With `user`, cloud-init adds the default user to the list.
-            config["user"].is_null() && config.get("users").is_some_and(|all| !has_default(all)),
+            has_keys
+                && config["user"].is_null()
+                && config.get("users").is_some_and(|all| !has_default(all)),
             "`users` in NAME lacks `default`, so no user gets the SSH keys; add `- default` to that list",
         ),
         (
@@ -283,7 +319,7 @@ fn doubts(config: &Value, is_template: bool) -> impl Iterator<Item = &'static st
         ),
         (
             config.get("network").is_some(),
-            "cloud-init ignores `network` in NAME; give the node a static address or network_data",
+            "cloud-init ignores `network` in NAME; use --network",
         ),
         (
             config["vendor_data"]["enabled"] == false,
@@ -297,6 +333,30 @@ fn doubts(config: &Value, is_template: bool) -> impl Iterator<Item = &'static st
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn warnings(text: &str) -> Vec<String> {
+        super::warnings(text, None, true)
+    }
+
+    #[test]
+    fn valid_user_data_gets_no_advice_for_another_program_or_for_missing_keys() {
+        let talos = "version: v1alpha1\nmachine:\n  type: worker\n";
+        for (text, program, expected) in [
+            (talos, Some(Program::Talos), 0),
+            (talos, None, 0),
+            (talos, Some(Program::CloudInit), 1),
+            ("#cloud-config\nmachine: {}\n", Some(Program::Talos), 1),
+            ("#ps1\nGet-Date\n", Some(Program::CloudbaseInit), 0),
+            ("#cloud-config\nusers: [{name: web}]\n", None, 0),
+        ] {
+            assert_eq!(
+                super::warnings(text, program, false).len(),
+                expected,
+                "{text}"
+            );
+        }
+    }
+
     use proptest::prelude::*;
 
     #[test]

@@ -2,6 +2,9 @@
 //!
 //! Earlier versions created ports for links to the BMC, so these are ignored when they are read.
 
+pub mod cards;
+pub mod links;
+
 use crate::host_interface::{
     HOST_INTERFACE, REDFISH_ID, SHARED_MAC, USB_DRIVERS, is_host_interface,
 };

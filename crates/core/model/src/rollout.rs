@@ -112,6 +112,12 @@ pub struct Deployment {
     /// Whether the agent starts each system by kexec, if it can.
     #[serde(default, with = "Since::<10>")]
     pub kexec: bool,
+    /// Whether the image goes to a new mirror of the two smallest disks.
+    #[serde(default, with = "Since::<10>")]
+    pub mirror: bool,
+    /// The network of all machines: a checked file in netplan's syntax, as JSON.
+    #[serde(default, with = "Since::<10>")]
+    pub network: Option<Box<str>>,
 }
 
 /// The nodes for which no conductor can provide the deploy agent, by the cause.

@@ -10,6 +10,7 @@ use crate::args::selector;
 use crate::screen::Scope;
 use baton_admin_types as wire;
 use baton_admin_types::Impact;
+use baton_inventory::distribution::{self, Distribution, Program};
 use baton_inventory::user_data;
 use baton_model::text::{decode, decode_lossy};
 use clap_complete::engine::ArgValueCompleter;
@@ -44,8 +45,9 @@ pub struct DeployArgs {
     /// the image, such as `SHA256SUMS`.
     #[arg(long, value_name = "SUM_OR_URL")]
     checksum: Option<String>,
-    /// File with public SSH keys for the default user of the image. Can be repeated.
-    #[arg(long, value_name = "FILE", required = true)]
+    /// File with public SSH keys for the default user of the image. Can be repeated. With
+    /// `--user-data`, it is optional.
+    #[arg(long, value_name = "FILE", required_unless_present = "user_data")]
     ssh_key: Vec<PathBuf>,
     /// The program that configures the installed system at its first boot. Default: `ignition` if
     /// the file name of the image indicates CoreOS or Flatcar, and `cloud-init` otherwise.
@@ -55,6 +57,13 @@ pub struct DeployArgs {
     /// Ignition, give a configuration, which baton merges with its own Ignition configuration.
     #[arg(long, value_name = "FILE")]
     user_data: Option<PathBuf>,
+    /// File with the network of all machines, in netplan's syntax. A value such as
+    /// `"{extra/address}"` comes from the `extra` of each node.
+    #[arg(long, value_name = "FILE")]
+    network: Option<PathBuf>,
+    /// Install on a new software mirror of the two smallest disks. That needs UEFI.
+    #[arg(long, conflicts_with_all = ["raid", "keep_data"])]
+    mirror: bool,
     /// Create the volumes in each node's `target_raid_config`, such as a mirror for the root disk.
     /// That deletes the existing volumes. Without a cleaning, a machine that has the wanted
     /// volumes keeps them.
@@ -62,7 +71,7 @@ pub struct DeployArgs {
     raid: bool,
     /// Wait up to this many minutes for each installed system to report its boot and its address. A
     /// machine that does not report counts as failed. `--wait` without a number waits 20 minutes,
-    /// which is also the default in a terminal.
+    /// which is also the default in a terminal, except for Talos and Windows.
     #[arg(long, value_name = "MINUTES", num_args = 0..=1, require_equals = true)]
     #[arg(value_parser = baton_model::duration::counted_in::<u16>("m", 1..=u16::MAX.into()))]
     #[expect(clippy::option_option, reason = "how clap writes an optional value")]
@@ -128,6 +137,15 @@ fn read_file(path: &Path, what: &str) -> Result<Vec<u8>, ClientError> {
     Ok(bytes)
 }
 
+fn read_network(path: &Path) -> Result<String, ClientError> {
+    let bytes = read_file(path, "a network file")?;
+    let text = decode(&bytes).map_err(ClientError::because(format!(
+        "could not read {}",
+        path.display()
+    )))?;
+    Ok(text.into_owned())
+}
+
 fn read_user_data(path: &Path) -> Result<String, ClientError> {
     let bytes = read_file(path, "user data")?;
     let data = decode(&bytes).map_err(|error| {
@@ -156,26 +174,10 @@ fn read_keys(path: &Path) -> Result<String, ClientError> {
     if text.contains("PRIVATE KEY") || text.contains("PuTTY-User-Key-File") {
         let text = format!("{name} is a private key; give the public one, usually {name}.pub");
         return Err(ClientError::new(text));
+    } else if text.trim().is_empty() {
+        return Err(ClientError::new(format!("{name} has no SSH key")));
     }
     Ok(text)
-}
-
-/// Returns a warning if the distribution's name for an image says that it does not suit servers.
-fn image_warning(image: &str) -> Option<&'static str> {
-    let path = image.split('?').next()?.to_lowercase();
-    let file = path.rsplit('/').next()?;
-    if file.contains("genericcloud") && file.contains("debian") {
-        Some("Debian's `genericcloud` image lacks the drivers of most servers; take `generic`")
-    } else if file.contains("nocloud") && file.contains("debian") {
-        Some("Debian's `nocloud` image has no cloud-init, and gets no keys; take `generic`")
-    } else if ["coreos", "rhcos"].iter().any(|name| file.contains(name)) && file.contains("-metal")
-    {
-        Some("the `metal` image of CoreOS reads no config drive; take `openstack`")
-    } else if Path::new(file).extension().is_some_and(|one| one == "iso") {
-        Some("an ISO file is written to the disk as it is, and no installer in it is run")
-    } else {
-        None
-    }
 }
 
 /// Returns the table of the disks, ports and addresses that the machines will get.
@@ -230,12 +232,15 @@ impl AdminClient {
         let keys = args.ssh_key.iter().map(|path| read_keys(path));
         let keys = keys.collect::<Result<Vec<_>, _>>()?;
         let user_data = args.user_data.as_deref().map(read_user_data).transpose()?;
-        for warning in user_data
-            .as_deref()
-            .map(user_data::warnings)
-            .unwrap_or_default()
-        {
-            warn(&warning);
+        let network = args.network.as_deref().map(read_network).transpose()?;
+        let program = match args.first_boot.as_deref() {
+            Some("ignition") => Some(Program::Ignition),
+            Some(_) => Some(Program::CloudInit),
+            None => Distribution::of(&args.image).map(|found| found.program),
+        };
+        if let Some(text) = &user_data {
+            let warnings = user_data::warnings(text, program, !keys.is_empty());
+            warnings.iter().for_each(|warning| warn(warning));
         }
         let image = match Path::new(&args.image).canonicalize() {
             Ok(path) if path.is_file() => format!("file://{}", path.display()),
@@ -248,6 +253,8 @@ impl AdminClient {
         let query = wire::PreviewQuery {
             skip_unknown: false,
             keep_data: args.keep_data,
+            mirror: args.mirror,
+            network: network.clone(),
             select: select.clone(),
             limit: Some(LISTED_MAX),
         };
@@ -272,7 +279,8 @@ impl AdminClient {
             _ => return Err(ClientError::new(format!("no node matches `{select}`"))),
         }
         let is_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
-        let waits = args.wait.is_some() || is_terminal && !args.no_wait;
+        let waits = args.wait.is_some()
+            || is_terminal && !args.no_wait && program.is_none_or(Program::reports_start);
         if let Some(deploy) = preview.deploy.as_ref().filter(|_| has_machines) {
             if is_terminal || args.dry_run {
                 print(&table(&deploy.machines, preview.matching, args.raid));
@@ -292,7 +300,7 @@ impl AdminClient {
                 warn(describe(&wire::FailureCause { cause, nodes }).trim_start());
             }
         }
-        image_warning(&image).inspect(|text| warn(text));
+        distribution::warning(&image).inspect(|text| warn(text));
         let at_once = args
             .at_once
             .unwrap_or(wire::BulkRequest::new(String::new()).at_once);
@@ -322,6 +330,8 @@ impl AdminClient {
             raid: args.raid,
             keep_data: args.keep_data,
             kexec: args.kexec,
+            mirror: args.mirror,
+            network,
             wait_minutes: waits.then(|| args.wait.flatten().unwrap_or(WAIT_MINUTES)),
         };
         // Without a question too, no machine is deployed that the preview has not checked.
@@ -387,21 +397,6 @@ mod tests {
             question(&preview, false, false)
                 .contains("Running: 2. With an instance, which is not overwritten: 2.")
         );
-    }
-
-    #[test]
-    fn images_that_do_not_suit_servers_get_a_warning() {
-        for (file, expected) in [
-            ("debian-13-genericcloud-amd64.raw", true),
-            ("debian-13-nocloud-amd64.qcow2?sig=a/b", true),
-            ("fedora-coreos-43-metal.x86_64.raw.xz", true),
-            ("debian-13.1.0-amd64-netinst.ISO", true),
-            ("debian-13-generic-amd64.raw", false),
-            ("Rocky-9-GenericCloud.latest.x86_64.qcow2", false),
-        ] {
-            let warning = image_warning(&format!("https://debian/{file}"));
-            assert_eq!(warning.is_some(), expected, "{file}");
-        }
     }
 
     #[test]

@@ -15,7 +15,6 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, HashMap};
 use std::ffi::OsStr;
 use std::fmt::{self, Write as _};
-use std::net::IpAddr;
 
 /// Number of names in one request for details, which keeps its URL below 16 KiB.
 const NAMES_AT_ONCE: usize = 50;
@@ -34,7 +33,8 @@ pub struct NodesArgs {
     #[arg(value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
     select: Vec<String>,
     /// The columns to print, separated by commas. A column is the path of any field, such as
-    /// `extra/asset`, `traits`, `firmware/bmc` or `inventory/gpus`, or has a name.
+    /// `extra/asset`, `traits`, `firmware/bmc` or `inventory/gpus`, the name of a filter, such as
+    /// `protection`, or one of these names.
     #[arg(long, value_delimiter = ',', value_parser = ColumnParser)]
     columns: Vec<Column>,
     /// The output format.
@@ -138,12 +138,11 @@ impl Fact {
             Self::Retired => json!(details.retired),
             Self::Conductor => listed(&node.conductor),
             Self::Rack => listed(&node.rack),
-            Self::Address => {
-                // A tenant can write it, and SSH would take some texts for options.
-                let fixed = details.static_address["address"].as_str();
-                let fixed = fixed.and_then(|text| text.split('/').next()?.parse::<IpAddr>().ok());
-                json!(node.address.clone().or(fixed.map(|ip| ip.to_string())))
-            }
+            Self::Address => json!(
+                node.address
+                    .clone()
+                    .or(details.static_ip().map(|ip| ip.to_string()))
+            ),
             Self::Bmc => json!(details.bmc),
             Self::Mac => json!(details.mac),
             Self::Macs => json!(details.macs),
@@ -162,13 +161,8 @@ impl Fact {
 
     /// Returns the value as one cell of a table.
     fn text(self, row: &Row) -> String {
-        let disk = |disk: &wire::DiskDetails| {
-            let size = Some(format!("{} GB", disk.size / 1_000_000_000));
-            let serial = disk.serial.as_ref().map(|serial| format!("({serial})"));
-            Vec::from_iter([size, disk.model.clone(), serial].into_iter().flatten()).join(" ")
-        };
         match self {
-            Self::Disks => Vec::from_iter(row.1.disks.iter().map(disk)).join("; "),
+            Self::Disks => Vec::from_iter(row.1.disks.iter().map(ToString::to_string)).join("; "),
             _ => cell(&self.of(row)),
         }
     }

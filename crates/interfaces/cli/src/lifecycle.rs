@@ -1,5 +1,5 @@
 //! The commands for a machine after its first day: maintenance, release, rescue, abort, adopt,
-//! edit, retire and remove. Each previews a bulk action, asks, and follows it.
+//! inspect, edit, retire and remove. Each previews a bulk action, asks, and follows it.
 
 use super::ClientError;
 use super::args::{AdminArgs, FormatArgs, names};
@@ -128,6 +128,13 @@ pub enum LifecycleCommand {
     /// Make nodes `active` whose machines already run a system. The command does not change the
     /// power state or the disks of the machines.
     Adopt(Selection),
+    /// Read the hardware of the selected machines again. Each node keeps its state, and a machine
+    /// that was off is off again. The command restarts no machine that runs a system.
+    #[command(after_help = "Example:
+  # Inspect a rack, and list its GPUs.
+  baton inspect rack=r12
+  baton nodes rack=r12 --columns name,inventory/gpus")]
+    Inspect(Selection),
     /// Change the name, the BMC address or other fields of the selected nodes.
     #[command(after_help = "Examples:
   # Rename a node.
@@ -312,6 +319,7 @@ impl LifecycleCommand {
             }
             Self::Abort(machines) => (machines, "abort", "abort", ForSeveral),
             Self::Adopt(machines) => (machines, "adopt", "adopt", ForSeveral),
+            Self::Inspect(machines) => (machines, "inspect", "inspect", ForSeveral),
             Self::Remove(machines) => (machines, "remove", "delete the nodes", Always),
         };
         machines

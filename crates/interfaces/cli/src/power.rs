@@ -221,6 +221,8 @@ impl AdminClient {
             limit,
             skip_unknown: args.skip_protected,
             keep_data: false,
+            mirror: false,
+            network: None,
         };
         let mut preview = self.bulk_preview(&path, &query).await?;
         let body = || wire::BulkRequest {

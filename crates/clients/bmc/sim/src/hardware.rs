@@ -96,6 +96,11 @@ impl Hardware {
                 has_gpu_board: true,
                 ..server
             },
+            // Two disks for the system, as in NVIDIA's DGX
+            "ami" => Self {
+                data_disks_gib: &[480, 1788],
+                ..Self::PLAIN
+            },
             _ => Self::PLAIN,
         }
     }

@@ -3,11 +3,16 @@
 //! Every collection is read up to a limit, and missing resources are skipped. Only the
 //! ComputerSystem resource is required.
 
+use super::chassis::Owners;
 use super::conversation::Conversation;
 use super::decode;
-use super::parts::{Disk, Interface, Parts, Processor, Storage, module_mb, pci_function, volume};
+use super::parts::{
+    Disk, Interface, Parts, Processor, Storage, gpu_model, module_mb, pci_function, volume,
+};
 use super::resource::links;
+use super::system::hosts;
 use baton_model::machine::{BmcError, Inventory};
+use hyper::Uri;
 use serde_json::Value;
 
 /// Maximum members of `Processors` that are read. Machines have up to eight CPUs, and some BMCs
@@ -30,6 +35,8 @@ const PCI_DEVICES_MAX: usize = 64;
 /// Maximum number of functions of one PCI device that are read. Any further functions are virtual
 /// functions, which are all alike.
 const PCI_FUNCTIONS_MAX: usize = 8;
+/// Maximum number of boards with GPUs that are read. NVIDIA's servers have one.
+const BASEBOARDS_MAX: usize = 2;
 /// Maximum memory modules that are read. A server with eight sockets has 128 slots.
 const MODULES_MAX: usize = 128;
 
@@ -43,9 +50,17 @@ impl Conversation<'_> {
             serial: self.link.vendor.serial.as_deref(),
             ..Parts::default()
         };
-        parts.processors = self
-            .each_of(&system, "/Processors", PROCESSORS_MAX, Processor::of)
-            .await?;
+        let processor = |one: &Value| Some((Processor::of(one), gpu_model(one)));
+        for (cpu, gpu) in self
+            .each_of(&system, "/Processors", PROCESSORS_MAX, processor)
+            .await?
+        {
+            parts.processors.extend(cpu);
+            parts.gpu_models.extend(gpu);
+        }
+        if parts.gpu_models.is_empty() {
+            parts.gpu_models = unless_garbled(self.read_gpus_of_baseboard(&system).await)?;
+        }
         parts.interfaces = self
             .each_of(
                 &system,
@@ -119,8 +134,12 @@ impl Conversation<'_> {
     /// error or invalid JSON for it. That is acceptable, because no other part of the inventory
     /// depends on PCI functions.
     async fn read_pci_functions(&mut self, system: &Value) -> Result<Vec<Value>, BmcError> {
+        let mut paths = links(system, "/PCIeDevices");
+        if paths.is_empty() {
+            paths = unless_garbled(self.pci_devices_of_chassis(system).await)?;
+        }
         let mut found = Vec::new();
-        for path in links(system, "/PCIeDevices").iter().take(PCI_DEVICES_MAX) {
+        for path in paths.iter().take(PCI_DEVICES_MAX) {
             let functions = async {
                 let Some(device) = self.resource(path).await? else {
                     return Ok(Vec::new());
@@ -128,11 +147,50 @@ impl Conversation<'_> {
                 self.each_of(&device, "/PCIeFunctions", PCI_FUNCTIONS_MAX, pci_function)
                     .await
             };
-            match functions.await {
-                Err(BmcError::Garbled { .. }) => {}
-                result => found.extend(result?),
-            }
+            found.extend(unless_garbled(functions.await)?);
         }
         Ok(found)
+    }
+
+    /// Returns the PCI devices of the system's chassis, unless another system shares that.
+    async fn pci_devices_of_chassis(&mut self, system: &Value) -> Result<Vec<Uri>, BmcError> {
+        let Some(path) = links(system, "/Links/Chassis").into_iter().next() else {
+            return Ok(Vec::new());
+        };
+        let chassis = self.resource(&path).await?.unwrap_or_default();
+        match Owners::of(&chassis, system["@odata.id"].as_str().unwrap_or_default()) {
+            Owners::Own | Owners::Unknown => self.linked_members(&chassis, "/PCIeDevices").await,
+            Owners::Shared | Owners::Other => Ok(Vec::new()),
+        }
+    }
+
+    /// Returns the GPUs of a board that NVIDIA's servers list as a further system.
+    async fn read_gpus_of_baseboard(&mut self, system: &Value) -> Result<Vec<String>, BmcError> {
+        let own = system["@odata.id"].as_str().unwrap_or_default();
+        let parent = own.trim_end_matches('/').rsplit_once('/');
+        let Some(collection) = parent.and_then(|(parent, _)| decode::link(parent)) else {
+            return Ok(Vec::new());
+        };
+        let all = decode::members(&self.resource(&collection).await?.unwrap_or_default());
+        let [host] = &hosts(all.clone())[..] else {
+            return Ok(Vec::new());
+        };
+        let mut found = Vec::new();
+        for path in all.iter().filter(|path| *path != host).take(BASEBOARDS_MAX) {
+            let board = self.resource(path).await?.unwrap_or_default();
+            found.extend(
+                self.each_of(&board, "/Processors", PROCESSORS_MAX, gpu_model)
+                    .await?,
+            );
+        }
+        Ok(found)
+    }
+}
+
+/// Leaves out a part on which nothing else depends, if the BMC responds to it with an error.
+fn unless_garbled<T>(result: Result<Vec<T>, BmcError>) -> Result<Vec<T>, BmcError> {
+    match result {
+        Err(BmcError::Garbled { .. }) => Ok(Vec::new()),
+        result => result,
     }
 }

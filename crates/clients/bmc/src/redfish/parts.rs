@@ -102,6 +102,13 @@ impl Processor {
     }
 }
 
+/// Returns the model of a Processor resource that is a GPU.
+pub(super) fn gpu_model(processor: &Value) -> Option<String> {
+    let is_present = processor["Status"]["State"] != "Absent";
+    let model = || text(processor, "Model").unwrap_or_else(|| "unknown".to_owned());
+    (processor["ProcessorType"] == "GPU" && is_present).then(model)
+}
+
 // --- Network -------------------------------------------------------------------------------------
 
 /// Normalises a MAC address to lower case with colons. Returns `None` for invalid text, and for
@@ -285,6 +292,8 @@ pub(super) struct Parts {
     /// `Devices` of the older SimpleStorage.
     pub(super) devices: Vec<Disk>,
     pub(super) pci_functions: Vec<Value>,
+    /// The GPUs that the BMC lists as processors.
+    pub(super) gpu_models: Vec<String>,
     /// The sum of the memory modules, for a system that gives no total.
     pub(super) modules_mb: Option<u64>,
 }
@@ -393,6 +402,8 @@ impl Parts {
         put(&mut all, "storage_controllers", storages);
         let functions = (!self.pci_functions.is_empty()).then(|| self.pci_functions.clone());
         put(&mut all, "pci_devices", functions);
+        let gpus = (!self.gpu_models.is_empty()).then(|| self.gpu_models.clone());
+        put(&mut all, "gpu_models", gpus);
         let vendor = self.vendor();
         let vendor = (!vendor.is_empty()).then_some(vendor);
         put(&mut all, "system_vendor", vendor);

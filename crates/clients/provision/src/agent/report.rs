@@ -172,6 +172,8 @@ impl CommandReport {
             steps,
             version,
             port: None,
+            cards: Vec::new(),
+            boot_mode: None,
             of_cleaning: None,
             remote_disks: None,
             inventory: baton_model::disks::DiskInventory::default(),

@@ -6,6 +6,7 @@
 
 use baton_model::ids::NodeId;
 use baton_model::machine::SystemPort;
+use baton_model::nic::cards;
 use baton_model::node::system::{InstalledSystem, MARKER, PLACEHOLDER, REPORT_PATH};
 use baton_model::url::data_url;
 use serde_json::{Value, json};
@@ -31,6 +32,7 @@ pub(super) fn complete(drive: &mut Value, node: NodeId, system: &InstalledSystem
         "network_data"
     };
     match (&system.port, placeholder.as_str()) {
+        _ if !system.cards.is_empty() => cards::insert(&mut drive[network_key], &system.cards),
         (Some(port), Some(mac)) => replace(&mut drive[network_key], mac, &port.mac),
         // Without a profile, images with Ignition use DHCP on all ports.
         (Some(port), None) if drive[network_key].is_null() => drive[network_key] = dhcp(port),
@@ -90,6 +92,7 @@ mod tests {
             has_ipv6: !has_ipv4,
         };
         let system = InstalledSystem {
+            cards: Vec::new(),
             token: "7".repeat(32).into(),
             port: Some(port),
             started: None,

@@ -78,6 +78,17 @@ pub(super) struct Options {
 }
 
 impl Options {
+    /// Returns the kernel parameters of an inspection. The agent lists GPUs only with a collector,
+    /// which it gets unless the site or the node names the collectors.
+    fn for_inspection(&self, append: &str) -> String {
+        const COLLECTORS: &str = "ipa-inspection-collectors=";
+        let given = format!("{append} {}", self.inspection_append);
+        if given.contains(COLLECTORS) {
+            return given;
+        }
+        format!("{given} {COLLECTORS}default,pci-devices")
+    }
+
     /// Returns the URL at which the node's agent calls the API.
     fn api_url(&self, node: &NodeRecord) -> &str {
         let external = self.external_callback_url.as_deref();
@@ -132,7 +143,7 @@ impl Records {
         let append = append.map(|text| text.replace("%default%", &self.options.append));
         let mut append = append.unwrap_or_else(|| self.options.append.to_string());
         if is_inspection {
-            append = format!("{append} {}", self.options.inspection_append);
+            append = self.options.for_inspection(&append);
         }
         let drive = node
             .load_config_drive()
@@ -229,7 +240,7 @@ impl Records {
             agent_key: None,
             image,
             parameters: Parameters {
-                append: format!("{} {}", options.append, options.inspection_append).into(),
+                append: options.for_inspection(&options.append).into(),
                 api_url: Some(url.clone()),
                 inspection_url: Some(format!("{url}/v1/continue_inspection").into()),
                 token: None,

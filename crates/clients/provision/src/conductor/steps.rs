@@ -3,6 +3,7 @@
 //! no step runs twice, even if another conductor takes over the node.
 
 use super::read_only;
+use super::system_network::Wanted;
 use super::{Inner, agent, erasure};
 use crate::agent::{
     Agent, AgentErrorKind, Command, CommandFailure, CommandReport, CommandState, InstallContainer,
@@ -23,7 +24,6 @@ use baton_model::node::ramdisk::BootMethod;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::flow_in_agent;
 use baton_model::node::steps::{Progress, name, name_of};
-use baton_model::node::system;
 use serde_json::Value;
 
 /// Maximum number of times that a step is started. A step is started again if it fails to download
@@ -181,22 +181,6 @@ fn boot_mode(node: &NodeRecord) -> BootMode {
         .unwrap_or_else(|| wanted_mode(node))
 }
 
-/// Whether the conductor has to choose the network port for `baton deploy`.
-fn needs_port(node: &NodeRecord, flow: Flow) -> bool {
-    if flow != Flow::Deploy || node.system.is_some() || !node.has_marked_drive() {
-        return false;
-    }
-    // If the drive is damaged, the step that writes it fails.
-    node.load_config_drive()
-        .ok()
-        .flatten()
-        .is_some_and(|drive| {
-            // The operator's `network_data` names its ports itself.
-            let placeholder = &drive["meta_data"][system::MARKER][system::PLACEHOLDER];
-            drive["network_data"].is_null() || !placeholder.is_null()
-        })
-}
-
 impl Inner {
     pub(super) async fn list(
         &self,
@@ -204,7 +188,8 @@ impl Inner {
         flow: Flow,
     ) -> Result<AgentSteps, ProvisionError> {
         let agent = agent(node)?;
-        let needs_port = needs_port(node, flow);
+        let wanted = Wanted::of(node, flow);
+        let needs_port = matches!(wanted, Wanted::Port);
         // This comes first, because `StepDecision` expects the list to be the last command. A
         // virtual medium has the token of its node, and cannot boot another machine.
         let needs_check = needs_port || BootMethod::of(node) != Some(BootMethod::Media);
@@ -214,10 +199,12 @@ impl Inner {
         }
         let inventory = self.disks_of(node, found.as_ref(), &agent, &[]).await;
         let remote_disks = self.remote_disks(node, &inventory).await.map(Box::new);
-        let port = needs_port.then(|| {
-            let inventory = found.map_or(Value::Null, |found| found.document.to_map().into());
-            nic::for_system(&self.records.state.copy(), node, &inventory, &agent.url)
-        });
+        let boot_mode = found.as_ref().and_then(|found| found.boot_mode);
+        let found = found.filter(|_| !matches!(wanted, Wanted::Nothing));
+        let hardware = found.map_or(Value::Null, |found| found.document.to_map().into());
+        let cards = wanted.cards(node, flow, &hardware)?;
+        let port = needs_port
+            .then(|| nic::for_system(&self.records.state.copy(), node, &hardware, &agent.url));
         let port = port.flatten().map(Box::new);
         // A site that never cleans can have a hardware manager that fails to list clean steps.
         let of_cleaning = match flow == Flow::Deploy && node.may_erase_in_deployment() {
@@ -227,6 +214,8 @@ impl Inner {
         let steps = self.offers(node, &agent, flow).await?;
         let steps = steps.map(|steps| AgentSteps {
             port,
+            cards,
+            boot_mode,
             inventory,
             of_cleaning,
             remote_disks,

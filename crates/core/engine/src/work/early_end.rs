@@ -161,6 +161,10 @@ fn powers_off(node: &NodeRecord, cause: Cause, environment: Environment) -> bool
         Some(Flow::Clean) => environment.off_after_failed_cleaning,
         Some(Flow::Service) => environment.off_after_failed_service,
         Some(Flow::Deploy) => false,
+        // An inspection that has spared a system has started nothing.
+        None if ramdisk::inspection_has(node, ramdisk::SPARES_SYSTEM) => {
+            ramdisk::inspection_ends_off(node) && Ramdisk::of(node).is_some()
+        }
         None => ramdisk::inspection_ends_off(node),
     };
     is_wanted

@@ -311,6 +311,7 @@ impl FlowWork {
                 token: baton_model::node::ramdisk::secret(&view.context.randomness[..2]).into(),
                 port: found.port.as_deref().cloned(),
                 started: None,
+                cards: found.cards.clone(),
             };
             changes.push(NodeChange::Edit(NodeEdit::System(Some(Box::new(system)))));
         }

@@ -15,34 +15,65 @@ use baton_model::node::boot;
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::inspected::{Inspected, InspectionInput};
 use baton_model::node::power::PowerCause;
+use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
-use baton_model::node::ramdisk::{ENDS_OFF, inspection_ends_off};
+use baton_model::node::ramdisk::{ENDS_AVAILABLE, ENDS_OFF, Ramdisk, SPARES_SYSTEM};
+use baton_model::node::ramdisk::{inspection_ends_off, inspection_has};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::forget_ramdisk;
 use baton_model::object::Kind as ObjectKind;
+use std::time::Duration;
+
+/// The arguments that stay in `driver_internal_info` until the next inspection.
+const STORED: [&str; 3] = [ENDS_OFF, SPARES_SYSTEM, ENDS_AVAILABLE];
+
+/// An agent sends a heartbeat at least every 180 s with Ironic's default `heartbeat_timeout`.
+const HEARTBEAT_AGE_MAX: Duration = Duration::from_secs(300);
+
+const MAY_RUN_SYSTEM: &str = "the machine is on, and no deploy agent has called from it lately, so it may run a system. If it does not, switch it off first";
 
 #[derive(Debug)]
 pub(super) struct Inspect {
-    /// Whether the request has [`ENDS_OFF`]; `None` if the work is resumed from the node record.
-    ends_off: Option<bool>,
+    /// Those of [`STORED`] that the request has; `None` if the work is resumed from the node record.
+    arguments: Option<Vec<&'static str>>,
 }
 
 impl Inspect {
     pub(super) fn new(arguments: Option<&Json>) -> Self {
-        let ends_off = arguments.map(|given| given.to_map().contains_key(ENDS_OFF));
-        Self { ends_off }
+        let stored = |given: &Json| {
+            let given = given.to_map();
+            STORED
+                .into_iter()
+                .filter(|key| given.contains_key(*key))
+                .collect()
+        };
+        Self {
+            arguments: arguments.map(stored),
+        }
     }
 
     /// Returns the change that makes the record agree with the request.
-    fn store_ends_off(&self, node: &NodeRecord) -> Option<NodeChange> {
-        let mut info = node.driver_internal_info.to_map();
-        if self.ends_off? {
-            info.insert(ENDS_OFF.to_owned(), true.into());
-        } else {
-            info.remove(ENDS_OFF)?;
-        }
-        Some(NodeChange::InternalInfo(Json::from_map(&info)))
+    fn store_arguments(&self, node: &NodeRecord) -> Option<NodeChange> {
+        let before = node.driver_internal_info.to_map();
+        let mut info = before.clone();
+        info.retain(|key, _| !STORED.contains(&key.as_str()));
+        info.extend((self.arguments.as_ref()?.iter()).map(|key| ((*key).to_owned(), true.into())));
+        (info != before).then(|| NodeChange::InternalInfo(Json::from_map(&info)))
     }
+}
+
+/// Returns the actions that boot the agent unless the machine is on, if the inspection must spare a
+/// system, and the machine may run one.
+fn spare_system(view: NodeView<'_>) -> Option<Next> {
+    let is_recent = |called| view.context.now.since(called) < HEARTBEAT_AGE_MAX;
+    let has_agent = view.last_heartbeat.is_some_and(is_recent) && !inspection_ends_off(view.node);
+    if !inspection_has(view.node, SPARES_SYSTEM) || Ramdisk::of(view.node).is_some() || has_agent {
+        return None;
+    }
+    Some(Next::Run(vec![Action::IfPower {
+        on: vec![Action::Then(Next::Fail(MAY_RUN_SYSTEM.to_owned()))],
+        off: vec![Action::Then(agent::ensure_running(view)?)],
+    }]))
 }
 
 /// Whether the machine stays on after the inspection, because `power_off` is false.
@@ -67,9 +98,16 @@ impl WorkKind for Inspect {
     }
 
     fn lock_entry(&self, view: NodeView<'_>) -> LockEntry {
-        let mut changes = Vec::from_iter(self.store_ends_off(view.node));
-        if view.node.interfaces.inspect == InspectInterface::Agent {
-            changes.extend(agent::revoke_if_stale(view, None));
+        let mut changes = Vec::from_iter(self.store_arguments(view.node));
+        let boots_anew = self
+            .arguments
+            .iter()
+            .flatten()
+            .any(|key| *key == SPARES_SYSTEM);
+        match view.node.interfaces.inspect {
+            InspectInterface::Agent if boots_anew => changes.extend(agent::revoke(view)),
+            InspectInterface::Agent => changes.extend(agent::revoke_if_stale(view, None)),
+            _ => {}
         }
         agent::lock_entry(changes)
     }
@@ -89,6 +127,7 @@ impl WorkKind for Inspect {
             InspectInterface::Agent if agent::may_be_gone(view) && !agent::keeps_running(view) => {
                 agent::begin_boot(view, 0)
             }
+            InspectInterface::Agent if let Some(next) = spare_system(view) => next,
             InspectInterface::Agent => agent::ensure_running(view).unwrap_or_else(|| {
                 let mut actions = vec![agent::poll_agent(view, AgentCall::ReadInventory)];
                 actions.extend(actions_after_inventory(view));
@@ -104,7 +143,11 @@ impl WorkKind for Inspect {
         }
         match last_response {
             Some(CallResponse::Inventory(found)) => inspected(view, &found),
-            _ => done(Vec::new(), Report::among(view.context.objects).decided),
+            _ => done(
+                view.node,
+                Vec::new(),
+                Report::among(view.context.objects).decided,
+            ),
         }
     }
 
@@ -209,7 +252,7 @@ fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
         }
     }
     if findings.calls.is_empty() {
-        return done(changes, findings.decided);
+        return done(node, changes, findings.decided);
     }
     // Save the results before the `api-call` requests are sent, for two reasons. The called
     // services can then read the results. And a conductor that takes the node over knows that
@@ -226,8 +269,13 @@ fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
     Next::Save(changes)
 }
 
-fn done(mut changes: Vec<NodeChange>, decided: Vec<NodeEdit>) -> Next {
+fn done(node: &NodeRecord, mut changes: Vec<NodeChange>, decided: Vec<NodeEdit>) -> Next {
     changes.push(by(Verb::Done));
+    let may_be_free = !node.retired && !node.is_protected_by(ProtectionKind::Erasure);
+    if inspection_has(node, ENDS_AVAILABLE) && may_be_free {
+        // An inspection writes no disk, so the machine is as clean as before.
+        changes.extend([by(Verb::Provide), by(Verb::Done)]);
+    }
     changes.extend(decided.into_iter().map(NodeChange::Edit));
     Next::Done(changes)
 }

@@ -12,9 +12,10 @@ mod first_boot;
 mod fit;
 mod hints;
 mod keep_data;
-mod links;
+mod mirror;
 mod network;
 mod network_checks;
+mod network_file;
 mod plan;
 mod port_group;
 mod preview;
@@ -35,7 +36,7 @@ use crate::places::Widening;
 use crate::retry::Retries;
 use crate::runner::Runner;
 use allocation::{has_instance, has_system};
-use baton_admin_types::{DeployRequest, FirstBoot};
+use baton_admin_types::{DeployRequest, FirstBoot, PreviewQuery};
 use baton_model::boot_report::{check_port, has_port};
 use baton_model::disks::keys::{ARRAYS_ERASED, KEEPS_DATA};
 use baton_model::disks::{CleaningSteps, Effect, RaidConfig};
@@ -111,12 +112,27 @@ pub fn parse(request: &DeployRequest) -> Result<Deployment, String> {
     if request.keep_data && request.raid {
         return Err("`raid` replaces all volumes, so it does not go with `keep_data`.".to_owned());
     }
+    if request.mirror && (request.keep_data || request.raid) {
+        return Err(
+            "`mirror` goes with neither `raid` nor `keep_data`, which keeps an existing mirror."
+                .to_owned(),
+        );
+    } else if request.network.is_some() && tool == FirstBoot::Ignition {
+        return Err("Ignition reads no network file. Give the nodes a static address, or put the network into the user data.".to_owned());
+    }
+    let ssh_keys = first_boot::ssh_keys(&request.ssh_keys)?;
+    if ssh_keys.is_empty() && request.user_data.is_none() {
+        return Err(
+            "There is no SSH key and no user data, so nobody could log in to the machines."
+                .to_owned(),
+        );
+    }
     Ok(Deployment {
         image: image.into(),
         checksum: checksum
             .filter(|text| !text.trim().is_empty())
             .map(Into::into),
-        ssh_keys: first_boot::ssh_keys(&request.ssh_keys)?,
+        ssh_keys,
         has_ignition: tool == FirstBoot::Ignition,
         overwrite: request.overwrite || request.keep_data,
         canary: request.canary,
@@ -131,7 +147,28 @@ pub fn parse(request: &DeployRequest) -> Result<Deployment, String> {
         allocations: BTreeSet::new(),
         spared_hosts: Vec::new(),
         kexec: request.kexec,
+        mirror: request.mirror,
+        network: network_file(request.network.as_deref())?,
     })
+}
+
+/// Returns what a preview knows of a deployment.
+///
+/// # Errors
+/// What is wrong with its network file.
+pub fn parse_preview(query: &PreviewQuery) -> Result<Deployment, String> {
+    Ok(Deployment {
+        keeps_data: query.keep_data,
+        mirror: query.mirror,
+        network: network_file(query.network.as_deref())?,
+        ..Deployment::default()
+    })
+}
+
+fn network_file(text: Option<&str>) -> Result<Option<Box<str>>, String> {
+    let checked = text.map(baton_inventory::netplan::check).transpose();
+    let checked = checked.map_err(|cause| format!("The network file is invalid: {cause}"))?;
+    Ok(checked.map(Into::into))
 }
 
 /// Returns a checksum in lower case, unless it is the URL of a checksum file.
@@ -149,6 +186,8 @@ pub fn instance_info(wanted: &Deployment) -> Map<String, Value> {
         json!(wanted.has_ignition),
     ];
     parts.extend(wanted.user_data.as_deref().map(Value::from));
+    parts.extend(wanted.network.as_ref().map(|file| json!({"network": file})));
+    parts.extend(wanted.mirror.then(|| json!({"mirror": true})));
     let digest = Sha256::digest(Value::from(parts).to_string());
     let mut info = Map::new();
     info.insert("image_source".to_owned(), json!(wanted.image));
@@ -185,7 +224,7 @@ pub fn image_warning(
     let plan = || Plan::new(state, node, wanted, Arrays::expected(node, provided));
     let plan = (wanted.overwrite || !has_instance(node, wanted)).then(plan);
     let plan = plan.filter(|plan| plan.refusal().is_none())?;
-    plan.warning_after_preview(state, node)
+    plan.warning_after_preview(state, node, wanted)
 }
 
 impl Kind for Deploy {
@@ -227,7 +266,7 @@ impl Kind for Deploy {
                 ),
                 false => ("already deployed", Stage::Unchanged),
             };
-            return Ok(Step::Report(result(text, node), stage));
+            return Ok(Step::Report(self.result(text, node), stage));
         } else if is_awaited {
             return Err(node.last_error.as_deref().unwrap_or(CHANGED).into());
         }
@@ -279,8 +318,12 @@ impl Kind for Deploy {
             let obstacle =
                 obstacle.map(|reason| format!("would boot through the firmware, because {reason}"));
             let lines = [outcome.to_owned()].into_iter().chain(obstacle);
-            let text = Vec::from_iter(lines.chain(plan.warning_after_preview(view.state, node)))
-                .join("; ");
+            let text = Vec::from_iter(lines.chain(plan.warning_after_preview(
+                view.state,
+                node,
+                &self.wanted,
+            )))
+            .join("; ");
             return Ok(Step::Report(text, Stage::Unchanged));
         }
         let request = match verb {
@@ -405,6 +448,20 @@ impl Deploy {
             && both.is_none_or(|(own, given)| own.len() != given.len() || own == given)
     }
 
+    /// Returns the result of a deployed machine.
+    fn result(&self, text: &str, node: &NodeRecord) -> String {
+        let mut text = text.to_owned();
+        text.extend(mirror::describe(node).filter(|_| self.wanted.mirror));
+        match node.kexec.as_deref() {
+            Some(Kexec::Started) => text += "; started by kexec",
+            Some(Kexec::Refused(reason)) => {
+                text += &format!("; booted through the firmware: {reason}")
+            }
+            Some(Kexec::Wanted | Kexec::Jumping) | None => {}
+        }
+        with_kept_disks(&text, node)
+    }
+
     /// Waits until the system of an `active` node has reported its start.
     fn wait_for_system(&self, view: &View<'_>) -> Next<Stage> {
         let node = view.node;
@@ -414,7 +471,7 @@ impl Deploy {
         let minutes = u64::from(self.wanted.wait_minutes.unwrap_or_default());
         if let Some(started) = system.started {
             let text = format!("up at {}", started.address);
-            Ok(Step::Report(result(&text, node), Stage::Succeeded))
+            Ok(Step::Report(self.result(&text, node), Stage::Succeeded))
         } else if node.power_state == Some(PowerState::Off) && !node.is_locked() {
             Err("it is active, but was switched off before its system reported a start".into())
         } else if view.elapsed.as_secs() < minutes * 60 {
@@ -576,16 +633,6 @@ impl Deploy {
     }
 }
 
-/// Returns the result of a deployed machine.
-fn result(text: &str, node: &NodeRecord) -> String {
-    let start = match node.kexec.as_deref() {
-        Some(Kexec::Started) => "; started by kexec".to_owned(),
-        Some(Kexec::Refused(reason)) => format!("; booted through the firmware: {reason}"),
-        _ => String::new(),
-    };
-    with_kept_disks(&format!("{text}{start}"), node)
-}
-
 /// Adds the remote disks that the agent's last boot has kept to the result of an operation.
 pub(crate) fn with_kept_disks(text: &str, node: &NodeRecord) -> String {
     let kept = node.describe_kept_disks();
@@ -611,16 +658,21 @@ pub(crate) fn effect(
     state: &ClusterState,
     node: &NodeRecord,
     provided: Provided,
-    keeps_data: bool,
+    wanted: &Deployment,
 ) -> String {
     let allocation = allocation::describe(state, node).unwrap_or_default();
-    if keeps_data {
+    if wanted.keeps_data {
         return allocation + keep_data::EFFECT;
     }
     let condition = has_system(node).then_some("if its instance is destroyed, ");
     let raid = raid::wanted(node, Arrays::expected(node, provided)).map(
         |_| "; but --raid destroys the data of the disks that it uses, and of any software RAID",
     );
+    let raid = if wanted.mirror {
+        Some("; --mirror destroys the data of the two smallest disks")
+    } else {
+        raid
+    };
     let effect = Effect::of_deployment(node, provided);
     let retry = (node.provision_state == State::DeployFailed && !has_failed_reinstallation(node))
         .then_some("; but a retry with the same image and keys runs no cleaning");

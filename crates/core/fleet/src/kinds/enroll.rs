@@ -11,6 +11,7 @@ mod plan;
 mod ports;
 mod relocation;
 mod row;
+mod serial;
 mod trial;
 mod unfinished;
 
@@ -19,6 +20,7 @@ pub use matching::{Entry, entries};
 pub use plan::Planner;
 pub use row::Defaults;
 
+use super::inspect::is_off;
 use crate::backend::{Request, Response};
 use crate::bulk::Operation;
 use crate::kind::{Failure, Kind, Next, Step, View};
@@ -27,12 +29,13 @@ use crate::runner::Runner;
 use baton_model::boot_report::has_port;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::NodeId;
-use baton_model::machine::{Call, CallResponse, Inventory, PowerReading};
+use baton_model::machine::{Call, CallResponse, Inventory};
 use baton_model::node::identity::names_lead_to_two_bmcs;
 use baton_model::node::provision::ProvisionState::{Enroll, InspectFailed};
 use baton_model::node::provision::Verb;
 use baton_model::node::ramdisk::ENDS_OFF;
 use baton_model::node::record::NodeRecord;
+use baton_model::stored_inventory::inventory_member;
 use login::{AUTH_TYPE, Found};
 use matching::is_verified;
 use plan::{Inspection, Node, Plan, can_be_inspected, is_enrolling, is_switching_off, refusal};
@@ -102,6 +105,25 @@ impl Planner {
         if is_check_due || before.is_some_and(|node| self.checks(&node)) {
             self.check_hardware(&runner, node, &wanted).await?;
         }
+        self.inspect(&runner, node, boots).await?;
+        if entry.serials.are_in_file() {
+            let vendor = inventory_member(&self.state.copy(), node, "system_vendor");
+            let found = vendor["serial_number"].as_str().unwrap_or_default();
+            entry
+                .serials
+                .compare(found)?
+                .inspect(|warning| runner.report(warning));
+        }
+        Ok(())
+    }
+
+    /// Inspects a node that has not been inspected.
+    async fn inspect(
+        &self,
+        runner: &Runner,
+        node: NodeId,
+        boots: &Semaphore,
+    ) -> Result<(), Failure> {
         let record = runner.record(node)?;
         let inspection = self.inspection(&self.state.copy(), &record);
         let _permit = match inspection {
@@ -112,12 +134,12 @@ impl Planner {
         // As in Ironic, an inspection stores nothing if the BMC reports no memory.
         if result.is_err()
             && inspection == Inspection::OutOfBand
-            && let Ok(found) = read_inventory(&runner, node).await
+            && let Ok(found) = read_inventory(runner, node).await
             && found.memory_mb.is_none()
             && !found.ports.is_empty()
         {
             let ports = ports::of_cards(&self.state.copy(), &found, &BTreeSet::new());
-            send_all(&runner, node, ports).await?;
+            send_all(runner, node, ports).await?;
             return runner.run(node, &Inspect::new(self)).await;
         }
         result
@@ -401,8 +423,4 @@ impl Kind for Inspect<'_> {
             _ => Step::Done,
         })
     }
-}
-
-fn is_off(response: &Response) -> bool {
-    matches!(response, Response::Machine(response) if matches!(&**response, CallResponse::Power(read) if read.power == PowerReading::Off))
 }

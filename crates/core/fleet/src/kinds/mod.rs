@@ -9,6 +9,7 @@ mod edit;
 pub mod emergency;
 pub mod enroll;
 mod fence;
+pub(crate) mod inspect;
 mod maintenance;
 pub mod passwords;
 pub(crate) mod power;
@@ -56,10 +57,11 @@ pub enum Action {
     Remove,
     Abort,
     Adopt,
+    Inspect,
 }
 
 /// The actions by their names.
-pub const ACTIONS: [(&str, Action); 24] = [
+pub const ACTIONS: [(&str, Action); 25] = [
     ("on", Action::Power(PowerRequest::On)),
     ("off", Action::Power(PowerRequest::Off)),
     ("reboot", Action::Power(PowerRequest::Reboot)),
@@ -84,6 +86,7 @@ pub const ACTIONS: [(&str, Action); 24] = [
     ("remove", Action::Remove),
     ("abort", Action::Abort),
     ("adopt", Action::Adopt),
+    ("inspect", Action::Inspect),
 ];
 
 /// What some actions need.
@@ -235,6 +238,7 @@ impl Action {
             Self::Unrescue => runner.run(node, &Rescue::End).await,
             Self::Abort => runner.run(node, &abort::Abort).await,
             Self::Adopt => runner.run(node, &adopt::Adopt).await,
+            Self::Inspect => runner.run(node, &inspect::Inspect).await,
             Self::Edit => {
                 let edit = request.edit.as_ref().ok_or("no edit")?;
                 runner

@@ -106,6 +106,10 @@ pub(super) const ADDRESSES: [&str; 7] = [
     "network_data",
 ];
 
+/// The start of the paths of `extra`, whose texts and numbers a network file can use. As for
+/// [`ADDRESSES`], only a lessee is stored as their author.
+pub(super) const EXTRA: &str = "extra/";
+
 /// The *tracked* values of a record, which are those whose authors are stored. The key is the path
 /// of the value, such as `instance_info/image_source`.
 pub(super) type Values = BTreeMap<String, Value>;
@@ -139,7 +143,17 @@ pub(super) fn node_values(node: &NodeRecord) -> Values {
         let value = kept.pointer(&format!("/{path}"))?;
         Some((path.to_owned(), value.clone()))
     }));
+    let plain = kept["extra"].as_object().into_iter().flatten();
+    let plain = plain.filter(|(_, value)| value.is_string() || value.is_number());
+    all.extend(plain.map(|(key, value)| (format!("{EXTRA}{key}"), value.clone())));
     all
+}
+
+/// Whether a project that has left the node has written this text or number in `extra`.
+#[must_use]
+pub fn is_extra_of_former_project(node: &NodeRecord, key: &str) -> bool {
+    let author = author_in(node, &format!("{EXTRA}{key}"));
+    author.is_some_and(|by| tenant(node, &by) == Tenant::nobody())
 }
 
 /// Returns the tracked values of a volume target or connector. Each value includes the node's id,

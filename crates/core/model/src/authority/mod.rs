@@ -16,10 +16,11 @@ pub(crate) mod handover;
 pub mod reserved;
 
 use crate::command::Command;
+use crate::level::Feature;
 use crate::node::record::NodeRecord;
 use crate::object::{Object, ObjectCommand};
 use crate::state::ClusterState;
-use authors::{ADDRESSES, Authors, node_values, volume_values};
+use authors::{ADDRESSES, Authors, EXTRA, node_values, volume_values};
 use reserved::Reserved;
 
 /// Returns the node that `command` creates or edits, as it is before and after the command.
@@ -105,7 +106,11 @@ pub fn attribute(
         let before = old.map(node_values).unwrap_or_default();
         let mut after = node_values(&new);
         let is_lessee = caller == new.lessee.as_deref() && caller != new.owner.as_deref();
-        let is_recorded = |path: &str| is_lessee || !ADDRESSES.contains(&path);
+        let is_recorded = |path: &str| match path {
+            _ if ADDRESSES.contains(&path) => is_lessee,
+            _ if path.starts_with(EXTRA) => is_lessee && state.has(Feature::RackDescriptions),
+            _ => true,
+        };
         // A changed value that is left out here has no author afterwards.
         after.retain(|path, value| before.get(path) == Some(&*value) || is_recorded(path));
         let authors = stored.after(&before, &after, caller);

@@ -4,12 +4,15 @@
 use super::raid_config::RaidConfig;
 use crate::image_facts::ImageFacts;
 use crate::json::member;
+use crate::nic::cards::CardMatch;
 use crate::node::record::NodeRecord;
 use serde_json::{Map, Value, json};
 
 const NEXT_IMAGE: &str = "baton_next_image";
 const NEXT_SECTOR_BYTES: &str = "baton_next_sector_bytes";
 const MIRROR_DISKS_MAX: &str = "baton_mirror_disks_max";
+const NEXT_CARDS: &str = "baton_next_cards";
+const MIRROR: &str = "baton_mirror";
 const IN_RAMDISK: &str = "baton_in_ramdisk";
 const IN_BAND: &str = "baton_in_band";
 const RAID_TARGET: &str = "baton_raid_target";
@@ -35,12 +38,16 @@ impl From<&ImageFacts> for ImageNeeds {
 
 /// The image that follows an undeployment or a cleaning. It comes with the arguments of the
 /// request, and stays in `driver_internal_info`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NextImage {
     /// Set if the cleaning first checks that a disk can take the image.
     pub needs: Option<ImageNeeds>,
     /// Set if it first checks [`mirror_disks_max`].
     pub mirror_disks_max: Option<u64>,
+    /// Whether it first checks that the machine has the disks for `--mirror`.
+    pub has_mirror: bool,
+    /// The network cards that it first looks for.
+    pub cards: Vec<CardMatch>,
 }
 
 impl NextImage {
@@ -48,6 +55,10 @@ impl NextImage {
     pub fn take_from(fields: &mut Map<String, Value>) -> Option<Self> {
         let sector_bytes = fields.remove(NEXT_SECTOR_BYTES).and_then(|it| it.as_u64());
         let mirror_disks_max = fields.remove(MIRROR_DISKS_MAX).and_then(|it| it.as_u64());
+        let has_mirror = fields.remove(MIRROR).is_some();
+        let cards = fields
+            .remove(NEXT_CARDS)
+            .and_then(|it| serde_json::from_value(it).ok());
         let bytes = fields.remove(NEXT_IMAGE)?;
         let needs = (bytes != false).then(|| ImageNeeds {
             bytes: bytes.as_u64(),
@@ -56,19 +67,37 @@ impl NextImage {
         Some(Self {
             needs,
             mirror_disks_max,
+            has_mirror,
+            cards: cards.unwrap_or_default(),
         })
     }
 
+    /// Returns the error of a cleaning that has stopped, because the image could not follow.
+    #[must_use]
+    pub fn stop_message(node: &NodeRecord, cause: &str) -> String {
+        let way_back = if node.has_had_instance() {
+            ". Or take the former system back with `baton adopt NAME` and `baton power reboot NAME`"
+        } else {
+            ""
+        };
+        format!("nothing was erased, because {cause}. Then deploy again{way_back}")
+    }
+
     /// Adds it to these.
-    pub fn add_to(self, fields: &mut Map<String, Value>) {
+    pub fn add_to(&self, fields: &mut Map<String, Value>) {
         let bytes = self.needs.map_or(json!(false), |needs| json!(needs.bytes));
         fields.insert(NEXT_IMAGE.to_owned(), bytes);
         let sector_bytes = self.needs.and_then(|needs| needs.sector_bytes);
         for (key, value) in [
-            (NEXT_SECTOR_BYTES, sector_bytes),
-            (MIRROR_DISKS_MAX, self.mirror_disks_max),
+            (NEXT_SECTOR_BYTES, sector_bytes.map(Value::from)),
+            (MIRROR_DISKS_MAX, self.mirror_disks_max.map(Value::from)),
+            (MIRROR, self.has_mirror.then_some(true.into())),
+            (
+                NEXT_CARDS,
+                (!self.cards.is_empty()).then(|| json!(self.cards)),
+            ),
         ] {
-            fields.extend(value.map(|value| (key.to_owned(), value.into())));
+            fields.extend(value.map(|value| (key.to_owned(), value)));
         }
     }
 }
@@ -104,6 +133,21 @@ pub fn write_image_step(only: Option<OnlyDisk>, mirror_disks_max: Option<u64>) -
     let limit = mirror_disks_max.map(|count| (MIRROR_DISKS_MAX, json!(count)));
     let args = Value::from_iter(only.into_iter().chain(limit));
     json!({"interface": "deploy", "step": "write_image", "priority": 80, "args": args})
+}
+
+/// Returns the step `deploy.write_image` of a deployment with `--mirror`. The argument is here,
+/// because the agent refuses an unknown one in its RAID step.
+#[must_use]
+pub fn write_mirror_step() -> Value {
+    let mut step = write_image_step(None, None);
+    step["args"][MIRROR] = true.into();
+    step
+}
+
+/// Whether baton chooses the disks of the mirror that a deployment with these steps creates.
+#[must_use]
+pub fn chooses_mirror(steps: &[Value]) -> bool {
+    steps.iter().any(|step| step["args"][MIRROR] == true)
 }
 
 /// Returns how many disks a deployment with these steps gives a mirror that names none. Only

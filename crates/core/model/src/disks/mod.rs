@@ -12,6 +12,7 @@ mod identity;
 mod inventory;
 pub mod keys;
 mod lsblk;
+mod mirror;
 mod node;
 mod plan;
 mod raid_config;

@@ -17,7 +17,7 @@ const IDENTIFIERS: [&str; 4] = ["serial", "wwn_with_extension", "wwn", "by_path"
 const NAMED_DISKS_MAX: usize = 4;
 
 /// Returns a hint that fits `disk`, and no other of `all`. The name is the last resort.
-fn identify(disk: &Device, all: &[&Device]) -> Hints {
+pub(super) fn identify(disk: &Device, all: &[&Device]) -> Hints {
     let is_unique = |hint: &Hints| all.iter().filter(|other| other.fits(hint)).count() == 1;
     let mut hints = IDENTIFIERS.into_iter().map(|key| disk.hint(key));
     let found = hints.find(|hint| disk.fits(hint) && is_unique(hint));

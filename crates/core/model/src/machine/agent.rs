@@ -89,6 +89,12 @@ pub struct AgentSteps {
     /// The network port for a system that `baton deploy` installs. It stays on this conductor.
     #[serde(skip)]
     pub port: Option<Box<SystemPort>>,
+    /// The cards of that system's network file. They stay on this conductor.
+    #[serde(skip)]
+    pub cards: Vec<crate::nic::cards::Card>,
+    /// The mode in which the ramdisk has booted. It stays on this conductor.
+    #[serde(skip)]
+    pub boot_mode: Option<super::BootMode>,
     /// The disks that the agent has listed. It stays on this conductor.
     #[serde(skip)]
     pub inventory: crate::disks::DiskInventory,

@@ -30,6 +30,19 @@ pub const HASHED_PASSWORD: &str = "hashed_rescue_password";
 /// inspection.
 pub const ENDS_OFF: &str = "inspection_ends_off";
 
+/// Like [`ENDS_OFF`]: the inspection boots its own agent, so that the collectors run, and restarts
+/// no machine that runs anything but an agent.
+pub const SPARES_SYSTEM: &str = "inspection_spares_system";
+
+/// Like [`ENDS_OFF`]: the node was `available`, and a success makes it so again without a cleaning.
+pub const ENDS_AVAILABLE: &str = "inspection_ends_available";
+
+/// Whether the node's last inspection has had this argument.
+#[must_use]
+pub fn inspection_has(node: &NodeRecord, argument: &str) -> bool {
+    crate::json::member(node.driver_internal_info.text(), argument).is_some()
+}
+
 /// Whether the node is in an inspection with [`ENDS_OFF`], or that inspection has failed.
 #[must_use]
 pub fn inspection_ends_off(node: &NodeRecord) -> bool {
@@ -37,7 +50,7 @@ pub fn inspection_ends_off(node: &NodeRecord) -> bool {
     matches!(
         node.provision_state,
         Inspecting | InspectWait | InspectFailed
-    ) && node.driver_internal_info.to_map().contains_key(ENDS_OFF)
+    ) && inspection_has(node, ENDS_OFF)
 }
 
 /// Limit of ramdisk boots for the same purpose: the first, and one retry if no agent calls.

@@ -15,6 +15,10 @@ pub const MARKER: &str = "baton_first_boot";
 /// The key below [`MARKER`] for a MAC address in the drive that stands for the chosen port.
 pub const PLACEHOLDER: &str = "port";
 
+/// The key below [`MARKER`] for the [cards](crate::nic::cards::CardMatch) that the links of the
+/// network data stand for.
+pub const CARDS: &str = "cards";
+
 /// The start of the path at which a system reports: `/started/NODE/TOKEN`.
 pub const REPORT_PATH: &str = "/started/";
 
@@ -36,6 +40,9 @@ pub struct InstalledSystem {
     pub port: Option<SystemPort>,
     /// `None` until the system reports.
     pub started: Option<Started>,
+    /// The cards of its network file, as the agent has found them.
+    #[serde(default, with = "crate::level::Since::<10>")]
+    pub cards: Vec<crate::nic::cards::Card>,
 }
 
 impl fmt::Debug for InstalledSystem {

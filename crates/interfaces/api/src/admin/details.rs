@@ -11,6 +11,7 @@ use crate::http::ident::parse_uuid;
 use crate::http::out::time;
 use axum::extract::{Query, State};
 use baton_admin_types as wire;
+use baton_inventory::distribution;
 use baton_model::driver::BmcTarget;
 use baton_model::driver::redfish::SERVICE_ROOT;
 use baton_model::hardware::bmc_target;
@@ -137,6 +138,12 @@ pub(super) fn image_source(info: &Value) -> Option<&str> {
         .or_else(|| info["boot_iso"].as_str())
 }
 
+/// Whether the node's image probably runs the script that reports a start.
+pub(super) fn can_report_start(node: &NodeRecord) -> bool {
+    let installed = Value::Object(node.installed_image());
+    image_source(&installed).is_none_or(|url| distribution::program(url).reports_start())
+}
+
 /// Returns the disks of the inventory, or else those that the deploy agent has listed.
 fn disks_of(node: &NodeRecord, inventory: &Inventory) -> Vec<wire::DiskDetails> {
     let known = node.known_disks().iter().map(|disk| Disk {
@@ -154,6 +161,16 @@ fn disks_of(node: &NodeRecord, inventory: &Inventory) -> Vec<wire::DiskDetails> 
     };
     let all = inventory.disks.iter().chain(&known);
     all.filter_map(disk).take(DISKS_MAX).collect()
+}
+
+/// Returns the details for a filter. Reading the inventory takes most of the time.
+pub(super) fn without_problems(
+    state: &ClusterState,
+    node: &NodeRecord,
+    reads_inventory: bool,
+) -> wire::Details {
+    let inventory = reads_inventory.then(|| Inventory::of(state, node.id));
+    details(state, node, &inventory.unwrap_or_default(), &[])
 }
 
 /// Prefers the properties to the inventory, because operators can correct them. The exception

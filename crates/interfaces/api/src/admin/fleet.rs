@@ -184,13 +184,13 @@ fn columns(
                 fleet.protected.push(fleet.name.len());
             }
             let started = node.deployed_system().map(|system| system.started);
-            if started == Some(None) {
+            if started == Some(None) && super::details::can_report_start(node) {
                 fleet.silent.push(fleet.name.len());
             }
             let address = started.flatten().map(|started| started.address.to_string());
             fleet.address.push(address);
             fleet.name.push(node.label());
-            fields.add_row(state, node);
+            fields.add_row(state, node, now);
             let provision = node.provision_state.as_str();
             fleet.state.push(states.index_of(provision));
             let conductor = state.owner(node).map(|conductor| state.host_of(conductor));

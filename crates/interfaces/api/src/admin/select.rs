@@ -14,7 +14,7 @@ mod search;
 pub(super) use self::columns::FieldColumns;
 pub(super) use self::field::FieldReader;
 
-use self::field::{FieldFilter, FieldPath, PATHS_MAX};
+use self::field::{Fact, FieldFilter, FieldPath, PATHS_MAX};
 use self::pattern::{HostRange, split_list};
 use super::error::AdminError;
 use super::trouble::{has_log_alarm, held_for, power_word};
@@ -208,6 +208,25 @@ impl FilterKey {
             Self::Lessee => node.lessee.as_deref().unwrap_or("none").to_owned(),
             // Ages are compared as durations, and the others have several values.
             Self::Age(_) | Self::Protection | Self::Find | Self::Image => String::new(),
+        }
+    }
+
+    /// Returns the key of a column. `find` has no value.
+    fn of_column(name: &str) -> Option<Self> {
+        let mut all = KEYS.into_iter().chain([("age", Self::Age(Duration::ZERO))]);
+        all.find_map(|(known, key)| (known == name && key != Self::Find).then_some(key))
+    }
+
+    /// Like [`Self::value`], for a column.
+    fn shown(self, state: &ClusterState, node: &NodeRecord, now: WallMs) -> serde_json::Value {
+        match self {
+            Self::Age(_) => format!("{}s", age(node, now).as_secs()).into(),
+            Self::Protection => node
+                .protections()
+                .iter()
+                .map(|one| one.kind.as_str())
+                .collect(),
+            _ => self.value(state, node).into(),
         }
     }
 
@@ -570,7 +589,8 @@ impl NodeFilter {
             .map_or((key, false), |key| (key, true));
         let known = KEYS.iter().find(|(name, _)| *name == key);
         let (_, of) = *known.ok_or_else(|| {
-            let names = KEYS.map(|(name, _)| name).join(", ");
+            let names = KEYS.into_iter().map(|(name, _)| name).chain(Fact::names());
+            let names = Vec::from_iter(names).join(", ");
             format!(
                 "unknown filter '{key}'; use a name, age>10m, the path of a field such as \
                  extra/asset, or one of {names}"
@@ -613,9 +633,7 @@ impl NodeFilter {
 
     fn fits(&self, state: &ClusterState, node: &NodeRecord, now: WallMs) -> bool {
         if let FilterKey::Age(span) = self.of {
-            let since = node.provision_updated_at.unwrap_or(node.created_at);
-            let age = Duration::from_millis(now.0.saturating_sub(since.0));
-            return (age > span) != self.is_negated;
+            return (age(node, now) > span) != self.is_negated;
         }
         if self.of == FilterKey::Find {
             let mut wanted = self.wanted.iter();
@@ -689,6 +707,12 @@ impl Expected {
         let value = self.values.into_iter().next();
         name.or_else(|| value.map(|(of, value)| format!("no node has the {} '{value}'", of.key())))
     }
+}
+
+/// Returns how long the node has been in its provision state.
+fn age(node: &NodeRecord, now: WallMs) -> Duration {
+    let since = node.provision_updated_at.unwrap_or(node.created_at);
+    Duration::from_millis(now.0.saturating_sub(since.0))
 }
 
 /// Whether a text fits a pattern, in which `*` is any text.

@@ -268,6 +268,7 @@ mod tests {
         let step = serde_json::json!({"interface": "deploy", "step": "write_image"});
         node.deploy_step = Json::from_map(step.as_object().unwrap());
         node.system = Some(Box::new(InstalledSystem {
+            cards: Vec::new(),
             token: "".into(),
             port: None,
             started: None,

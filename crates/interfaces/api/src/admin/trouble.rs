@@ -166,6 +166,7 @@ pub(super) fn findings<'a>(
             == (ProvisionState::Active, Some(PowerState::On))
         && !node.maintenance
         && SILENT_SYSTEM_MINUTES.contains(&(now.0.saturating_sub(since.0) / 60_000))
+        && super::details::can_report_start(node)
     {
         add(NodeProblem::SilentSystem, Some(since), None);
     }

@@ -23,6 +23,7 @@ fn install(world: &World, node: NodeId, has_reported: bool) {
         address: [192, 0, 2, 1].into(),
     });
     let system = InstalledSystem {
+        cards: Vec::new(),
         token: "token".into(),
         port: None,
         started,

@@ -101,6 +101,8 @@ impl Agent {
         ];
         AgentSteps {
             port: None,
+            cards: Vec::new(),
+            boot_mode: None,
             of_cleaning: (flow == Flow::Deploy).then(|| Box::new(self.list(Flow::Clean))),
             remote_disks: Some(Box::new(self.remote_disks())),
             inventory: self.inventory(),

@@ -505,6 +505,8 @@ fn an_unnamed_mirror_of_three_disks_stops_a_deployment_and_the_cleaning_before_i
         };
         let mut arguments = serde_json::Map::new();
         NextImage {
+            has_mirror: false,
+            cards: Vec::new(),
             needs: None,
             mirror_disks_max: limit,
         }

@@ -517,3 +517,29 @@ fn an_inspection_for_an_enrollment_leaves_the_machine_off_however_it_ends() {
         }
     }
 }
+
+#[test]
+fn an_inspection_of_a_fleet_restarts_no_system_and_frees_the_node_without_a_cleaning() {
+    use baton_model::node::ramdisk::{ENDS_AVAILABLE, ENDS_OFF, SPARES_SYSTEM};
+    for (power, is_taken_over, state) in [
+        (PowerReading::Off, false, ProvisionState::Available),
+        (PowerReading::Off, true, ProvisionState::Available),
+        (PowerReading::On, false, ProvisionState::InspectFailed),
+    ] {
+        let mut world = World::with_agent(|_| {});
+        world.bmc = Ok(power);
+        let arguments = json!({SPARES_SYSTEM: true, ENDS_AVAILABLE: true, ENDS_OFF: true});
+        let response = world.verb(Verb::Inspect, arguments);
+        assert_eq!(response, Ok(NodeResponse::Accepted));
+        world.advance(Duration::from_secs(10));
+        if is_taken_over {
+            world.rebuild();
+            world.advance(Duration::from_secs(100));
+        }
+        if power == PowerReading::Off {
+            world.send_heartbeat();
+        }
+        world.advance(Duration::from_secs(30));
+        assert_eq!((world.state(), &world.bmc), (state, &Ok(power)));
+    }
+}

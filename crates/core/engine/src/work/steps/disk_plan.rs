@@ -10,7 +10,7 @@ use baton_model::disks::{APPLY_RAID, ArrayDeletion, CREATE_RAID, DELETE_RAID};
 use baton_model::disks::{DiskInventory, MachineDisks, RaidConfig, RemoteUse, Target, Work};
 use baton_model::json::Json;
 use baton_model::level::Feature;
-use baton_model::machine::{AgentSteps, Flow};
+use baton_model::machine::{AgentSteps, BootMode, Flow};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{Progress, is_raid, name};
 use serde_json::Value;
@@ -110,9 +110,13 @@ pub(in crate::work) fn fit_steps(
     let is_automated = flow == Flow::Clean && !progress.is_explicit(node);
     let keeps_root = OnlyDisk::RootVolume.is_in_steps(&steps);
     let mirror_disks_max = keys::mirror_disks_max(&steps);
+    let chooses_mirror = keys::chooses_mirror(&steps);
     let kept = (node.describe_kept_disks()).filter(|_| node.keeps_remote_disk());
     let done = progress.index().unwrap_or_default().min(steps.len());
     for mut step in steps.split_off(done) {
+        if chooses_mirror && name(&step) == APPLY_RAID {
+            step["args"]["raid_config"] = mirror(&disks, found)?.to_argument();
+        }
         let mut runs = !keeps_root || spare_arrays(&mut step, &disks);
         if runs && is_restricted && is_agent_defined(node, flow, &step) {
             let which = kept.as_deref().unwrap_or("see skip_block_devices");
@@ -139,21 +143,25 @@ pub(in crate::work) fn fit_steps(
     if let Some(image) = NextImage::take_from(progress.info()) {
         NextImage::default().add_to(progress.info());
         if flow == Flow::Clean && !node.owes_strict_erasure() {
-            check_next_image(node, image, &steps, found).map_err(|cause| {
-                format!(
-                    "nothing was erased, because {cause}. Then deploy again. Or take the former \
-                     system back with `baton adopt NAME` and `baton power reboot NAME`"
-                )
-            })?;
+            let checked = check_next_image(node, &image, &steps, found);
+            checked.map_err(|cause| NextImage::stop_message(node, &cause))?;
         }
     }
     Ok((steps, changes))
 }
 
+/// Returns the volume of `--mirror`, on the disks of this boot.
+fn mirror(disks: &MachineDisks<'_>, found: &AgentSteps) -> Result<RaidConfig, String> {
+    if found.boot_mode == Some(BootMode::Bios) {
+        return Err("--mirror needs UEFI, and the machine has booted with a BIOS".to_owned());
+    }
+    disks.smallest_mirror().map(|(config, _)| config)
+}
+
 /// Stops a cleaning before it erases a system for an image that cannot be written.
 fn check_next_image(
     node: &NodeRecord,
-    image: NextImage,
+    image: &NextImage,
     steps: &[Value],
     found: &AgentSteps,
 ) -> Result<(), String> {
@@ -170,6 +178,8 @@ fn check_next_image(
     };
     if steps.iter().any(changes_volumes) {
         return Ok(());
+    } else if image.has_mirror {
+        mirror(&disks, found)?;
     } else if let Some(disks_max) = image.mirror_disks_max {
         disks.check_unnamed_mirror(disks_max)?;
     }

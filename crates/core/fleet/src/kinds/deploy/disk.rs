@@ -118,6 +118,17 @@ impl RootDisk {
         root
     }
 
+    /// Returns the disk of a machine that gets the mirror of `--mirror` first.
+    pub(super) fn of_mirror(node: &NodeRecord, inspected: &DiskInventory) -> Self {
+        let node = &*without_ended_instance(node);
+        let (text, problem) = super::mirror::preview(node, inspected, is_from_agent(inspected));
+        Self {
+            text,
+            problem,
+            ..Self::default()
+        }
+    }
+
     /// Returns the disk of a machine whose software RAID stays.
     pub(super) fn of_root_volume() -> Self {
         Self {

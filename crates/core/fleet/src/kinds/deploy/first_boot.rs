@@ -8,34 +8,25 @@ use super::network::{Address, Network};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use baton_admin_types::FirstBoot;
+use baton_inventory::distribution::{self, Distribution, Program};
 use baton_model::node::record::NodeRecord;
-use baton_model::node::system::{MARKER, PLACEHOLDER};
+use baton_model::node::system::{CARDS, MARKER, PLACEHOLDER};
 use baton_model::rollout::Deployment;
-use baton_model::url::{Url, data_url};
+use baton_model::url::data_url;
 use serde_json::{Map, Value, json};
 
-/// Parts of the names that Fedora CoreOS, RHCOS and CentOS Stream CoreOS give their files.
-const COREOS: [&str; 4] = ["coreos", "fcos", "rhcos", "scos-"];
-
-fn is_named(url: &str, names: &[&str]) -> bool {
-    let in_path = Url::split(url).path.rsplit_once('/');
-    let file = in_path.map_or(url, |(_, file)| file).to_lowercase();
-    names.iter().any(|name| file.contains(name))
-}
-
-/// Chooses by the names that the distributions with Ignition give their files.
+/// Chooses by the name of the image's file. Only Ignition gets another config drive.
 pub(super) fn of_image(url: &str) -> FirstBoot {
-    if is_named(url, &COREOS) || is_named(url, &["flatcar"]) {
-        FirstBoot::Ignition
-    } else {
-        FirstBoot::CloudInit
+    match distribution::program(url) {
+        Program::Ignition => FirstBoot::Ignition,
+        Program::CloudInit | Program::Talos | Program::CloudbaseInit => FirstBoot::CloudInit,
     }
 }
 
 /// Warns of user data with a specification of Ignition before 3.0, which only Flatcar still reads.
 /// The name of a file is no proof of its content, so this is no refusal.
 pub(super) fn old_ignition(wanted: &Deployment) -> Option<Finding> {
-    if !wanted.has_ignition || !is_named(&wanted.image, &COREOS) {
+    if !wanted.has_ignition || !Distribution::of(&wanted.image)?.refuses_old_ignition {
         return None;
     }
     let config: Value = serde_json::from_str(wanted.user_data.as_deref()?).ok()?;
@@ -69,9 +60,6 @@ pub(super) fn ssh_keys(texts: &[String]) -> Result<Vec<String>, String> {
         if !keys.iter().any(|known| known == line) {
             keys.push(line.to_owned());
         }
-    }
-    if keys.is_empty() {
-        return Err("There is no SSH key, so nobody could log in to the machines.".to_owned());
     }
     Ok(keys)
 }
@@ -127,6 +115,7 @@ pub(super) fn config_drive(
     let labelled = labelled.map(|(number, key)| (number.to_string(), key.as_str().into()));
     let (address, marker) = match network {
         Network::Static(address) => (Some(address), json!({PLACEHOLDER: address.mac})),
+        Network::File(file) => (None, json!({CARDS: file.wanted})),
         _ => (None, json!({})),
     };
     let keys: Map<_, _> = labelled.collect();

@@ -3,9 +3,10 @@
 //! Sources: cloud-init's `sources/helpers/openstack.py`, nm-settings-keyfile(5) and
 //! systemd.network(5).
 
-use super::links::{self, link};
+use super::network_file::FileNetwork;
 use super::port_group;
 use baton_model::machine::is_mac;
+use baton_model::nic::links::{self, link};
 use baton_model::nic::{self, NAMED_MAC, NO_PORT};
 use baton_model::node::record::NodeRecord;
 use baton_model::rollout::Deployment;
@@ -26,6 +27,8 @@ pub(super) enum Network {
     Bond(Value, Option<Address>),
     /// Other `network_data`. With a static address, that is only for the ramdisk.
     Given(Value),
+    /// The file of `--network`, which takes the place of all these.
+    File(FileNetwork),
 }
 
 impl Network {
@@ -35,6 +38,9 @@ impl Network {
         inventory: &Value,
         wanted: &Deployment,
     ) -> Result<Self, String> {
+        if let Some(file) = &wanted.network {
+            return FileNetwork::of(file, node, inventory).map(Self::File);
+        }
         // Without these two, the ports do not matter, and most nodes have neither.
         if nic::extra(node)["static_address"].is_null() && !port_group::exists(state, node) {
             return Ok(Self::read(node, &[], None, None)?.completed(inventory));
@@ -103,7 +109,7 @@ impl Network {
     pub(super) const fn address(&self) -> Option<&Address> {
         match self {
             Self::Static(address) | Self::Bond(_, Some(address)) => Some(address),
-            Self::Dhcp | Self::Given(_) | Self::Bond(_, None) => None,
+            Self::Dhcp | Self::Given(_) | Self::Bond(_, None) | Self::File(_) => None,
         }
     }
 
@@ -112,6 +118,7 @@ impl Network {
         match self {
             Self::Dhcp => Value::Null,
             Self::Given(data) | Self::Bond(data, None) => data.clone(),
+            Self::File(file) => file.data.clone(),
             Self::Bond(data, Some(address)) => address.add_to(data.clone(), "bond"),
             Self::Static(address) => {
                 let card =
@@ -123,9 +130,12 @@ impl Network {
 
     /// Returns the static addresses that the system of a node gets. They do not depend on its
     /// ports.
-    pub(super) fn addresses(node: &NodeRecord) -> Vec<IpAddr> {
-        let network = Self::read(node, &[], None, None).unwrap_or(Self::Dhcp);
-        let data = network.for_cloud_init();
+    pub(super) fn addresses(node: &NodeRecord, file: Option<&str>) -> Vec<IpAddr> {
+        let network = match file {
+            Some(file) => FileNetwork::of(file, node, &Value::Null).map(Self::File),
+            None => Self::read(node, &[], None, None),
+        };
+        let data = network.unwrap_or(Self::Dhcp).for_cloud_init();
         let all = networks(&data).iter().filter_map(address_of);
         all.map(|(ip, _)| ip.to_canonical()).collect()
     }
@@ -159,6 +169,10 @@ impl Network {
         let data = self.for_cloud_init();
         let mut all = networks(&data).to_vec();
         all.retain(|network| !base_of(&data, network).0.is_null());
+        if let Self::File(file) = self {
+            let addresses = all.iter().map(|network| describe_address(&data, network));
+            return (file.describe_cards(), Vec::from_iter(addresses).join(", "));
+        }
         let ip = self.address().map(|address| address.cidr.addr());
         let is_static = |one: &&Value| ip.is_some() && address_of(one).map(|found| found.0) == ip;
         let Some(network) = all.iter().find(is_static).or(all.first()) else {
@@ -171,7 +185,7 @@ impl Network {
             };
             return (port, address.to_owned());
         };
-        let (base, vlan) = base_of(&data, network);
+        let (base, _) = base_of(&data, network);
         let port = match (self, base["ethernet_mac_address"].as_str()) {
             (
                 Self::Static(Address {
@@ -187,16 +201,21 @@ impl Network {
             (_, Some(mac)) if is_mac(mac) => mac.to_ascii_lowercase(),
             _ => "unknown".to_owned(),
         };
-        let mut address = match address_of(network) {
-            Some((ip, Some(prefix))) => format!("{ip}/{prefix}"),
-            Some((ip, None)) => ip.to_string(),
-            None if network["type"] == "ipv6_slaac" => "SLAAC".to_owned(),
-            None => "DHCP".to_owned(),
-        };
-        address.extend(vlan.map(|id| format!(" in VLAN {id}")));
+        let mut address = describe_address(&data, network);
         address.extend((all.len() > 1).then(|| format!(", and {} more", all.len() - 1)));
         (port, address)
     }
+}
+
+fn describe_address(data: &Value, network: &Value) -> String {
+    let mut address = match address_of(network) {
+        Some((ip, Some(prefix))) => format!("{ip}/{prefix}"),
+        Some((ip, None)) => ip.to_string(),
+        None if network["type"] == "ipv6_slaac" => "SLAAC".to_owned(),
+        None => "DHCP".to_owned(),
+    };
+    address.extend(base_of(data, network).1.map(|id| format!(" in VLAN {id}")));
+    address
 }
 
 pub(super) fn networks(data: &Value) -> &[Value] {

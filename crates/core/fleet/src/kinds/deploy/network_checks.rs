@@ -1,9 +1,9 @@
 //! Finds what would keep an installed system from reaching its network.
 
 use super::finding::Finding;
-use super::links::{self, link};
 use super::network::{Network, address_of, network_data, networks};
 use super::port_group;
+use baton_model::nic::links::{self, link};
 use baton_model::nic::{self, NAMED_MAC, NO_PORT};
 use baton_model::node::record::NodeRecord;
 use baton_model::rollout::Deployment;
@@ -29,7 +29,11 @@ pub(super) fn findings(
         let mac = link["ethernet_mac_address"].as_str().map(nic::normalized);
         link["type"] == "phy" && mac.is_some_and(|mac| ports().all(|(own, _)| own != mac))
     };
-    let has_data = matches!(network, Network::Given(_) | Network::Bond(..));
+    let is_of_node = !matches!(network, Network::File(_));
+    let has_data = matches!(
+        network,
+        Network::Given(_) | Network::Bond(..) | Network::File(_)
+    );
     let data = network.for_cloud_init();
     let is_read = has_data && !wanted.has_ignition;
     let exceeds_base = |vlan: &Value| {
@@ -56,7 +60,7 @@ pub(super) fn findings(
             "the name server is a loopback address, so the system resolves no names unless its image has a resolver",
         ),
         (
-            is_named && nic::named(state, node).is_none(),
+            is_of_node && is_named && nic::named(state, node).is_none(),
             "extra.primary_mac is no port of the node, so the ramdisk finds the port",
         ),
         (
@@ -72,7 +76,7 @@ pub(super) fn findings(
             "Ignition does not read network_data, so only --user-data configures its links and addresses",
         ),
         (
-            !matches!(network, Network::Bond(..)) && port_group::exists(state, node),
+            is_of_node && !matches!(network, Network::Bond(..)) && port_group::exists(state, node),
             "the system gets no bond for its port group; that needs cloud-init, and a port of the group in extra.primary_mac or in the key `mac` of the static address",
         ),
     ];
@@ -87,7 +91,14 @@ pub(super) fn findings(
     );
     let doubts = doubts.chain(without_address(&data).filter(|_| is_read));
     let doubts = doubts.chain(links::doubts(&data, inventory).filter(|_| is_read));
-    doubts.map(Finding::doubt).collect()
+    let mut findings = Vec::from_iter(doubts.map(Finding::doubt));
+    if let Network::File(file) = network
+        && let Some(Err(detail)) = &file.inspected
+    {
+        let cause = "its inspected cards do not fit the network file; if that is still so, it stops before a disk is erased";
+        findings.push(Finding::doubt(cause).with(detail));
+    }
+    findings
 }
 
 /// Returns the address of a static network with its subnet.

@@ -5,7 +5,7 @@ use super::disk::RootDisk;
 use super::finding::Finding;
 use super::network::Network;
 use super::raid::{self, Arrays};
-use super::{first_boot, fit, keep_data};
+use super::{first_boot, fit, keep_data, mirror};
 use baton_model::disks::keys::{NextImage, OnlyDisk, write_image_step};
 use baton_model::disks::{DiskInventory, ImageNeeds, MachineDisks, RaidConfig, RemoteUse};
 use baton_model::node::record::NodeRecord;
@@ -29,24 +29,9 @@ pub(super) struct Plan {
     /// Set if `--raid` creates a software mirror that names no disks.
     mirror_disks_max: Option<u64>,
     arrays: Arrays,
-    keeps_data: bool,
 }
 
 impl Plan {
-    /// Returns the plan of a preview, for which the image is not known yet.
-    pub(super) fn of_preview(
-        state: &ClusterState,
-        node: &NodeRecord,
-        keeps_data: bool,
-        arrays: Arrays,
-    ) -> Self {
-        let wanted = Deployment {
-            keeps_data,
-            ..Deployment::default()
-        };
-        Self::new(state, node, &wanted, arrays)
-    }
-
     pub(super) fn new(
         state: &ClusterState,
         node: &NodeRecord,
@@ -61,9 +46,10 @@ impl Plan {
         let inspected = DiskInventory::of(&inventory);
         let node = &node.with_expected_remote_disks(state, &inspected, RemoteUse::DEPLOYMENT);
 
-        let volumes = raid::wanted(node, arrays).filter(|_| !wanted.keeps_data);
+        let uses_target = !wanted.keeps_data && !wanted.mirror;
+        let volumes = raid::wanted(node, arrays).filter(|_| uses_target);
         let created = volumes.as_ref().filter(|_| wanted.raid);
-        let keeps_root_volume = !wanted.keeps_data && raid::keeps_root_volume(node, arrays);
+        let keeps_root_volume = uses_target && raid::keeps_root_volume(node, arrays);
         let raid_disk = match &volumes {
             Some(volumes) => Some(RootDisk::of_volumes(node, volumes, &inspected)),
             None => keeps_root_volume.then(RootDisk::of_root_volume),
@@ -71,6 +57,7 @@ impl Plan {
         let disk_with_raid = raid_disk.as_ref().map(|disk| disk.text.clone());
         let disk = match raid_disk {
             _ if wanted.keeps_data => RootDisk::of_system(node, &inspected),
+            _ if wanted.mirror => RootDisk::of_mirror(node, &inspected),
             Some(disk) if wanted.raid => disk,
             _ => RootDisk::of(node, &inspected),
         };
@@ -106,6 +93,8 @@ impl Plan {
         if wanted.keeps_data {
             steps = Some(vec![write_image_step(Some(OnlyDisk::System), None)]);
             findings.extend(keep_data::findings(state, node));
+        } else if wanted.mirror {
+            steps = Some(mirror::steps());
         } else if wanted.raid && keeps_root_volume {
             let write = write_image_step(Some(OnlyDisk::RootVolume), mirror_disks_max);
             steps = Some([raid::renewal_steps(node), vec![write]].concat());
@@ -129,7 +118,6 @@ impl Plan {
             disk_with_raid,
             mirror_disks_max: of_new_mirror,
             arrays,
-            keeps_data: wanted.keeps_data,
         }
     }
 
@@ -141,10 +129,15 @@ impl Plan {
         wanted: &Deployment,
     ) -> Map<String, Value> {
         let has_system = super::has_system(node) || node.has_intact_system;
-        let has_raid_step = wanted.raid && self.disk_with_raid.is_some();
+        let has_raid_step = wanted.mirror || wanted.raid && self.disk_with_raid.is_some();
         let image = NextImage {
             needs: (has_system && !has_raid_step).then(|| ImageNeeds::from(&wanted.facts)),
             mirror_disks_max: self.mirror_disks_max.filter(|_| has_system),
+            has_mirror: wanted.mirror,
+            cards: match &self.network {
+                Some(Network::File(file)) => file.wanted.clone(),
+                _ => Vec::new(),
+            },
         };
         let mut arguments = Map::new();
         image.add_to(&mut arguments);
@@ -175,9 +168,16 @@ impl Plan {
         &self,
         state: &ClusterState,
         node: &NodeRecord,
+        wanted: &Deployment,
     ) -> Option<String> {
         self.findings.first()?;
-        let preview = Self::of_preview(state, node, self.keeps_data, self.arrays);
+        let previewed = Deployment {
+            keeps_data: wanted.keeps_data,
+            mirror: wanted.mirror,
+            network: wanted.network.clone(),
+            ..Deployment::default()
+        };
+        let preview = Self::new(state, node, &previewed, self.arrays);
         let shown = preview.findings_without_request();
         let new = self
             .findings

@@ -1,14 +1,10 @@
 //! Turns a port group, which is how Ironic describes a bond, into `network_data.json`.
 
-use baton_model::nic;
+use baton_model::nic::{self, links::LINK_CHECK_MS};
 use baton_model::node::record::NodeRecord;
 use baton_model::object::{Kind, Object};
 use baton_model::state::ClusterState;
 use serde_json::{Value, json};
-
-/// How often Linux checks the links of a bond, in milliseconds. Without such checks, a bond does
-/// not fail over. The kernel's manual recommends this value.
-const LINK_CHECK_MS: u32 = 100;
 
 fn group_of(port: &Object) -> Option<String> {
     Some(port.fields().get("portgroup_uuid")?.as_str()?.to_owned())

@@ -10,7 +10,7 @@ use baton_model::hardware::Provided;
 use baton_model::node::identity::names_lead_to_two_bmcs;
 use baton_model::node::record::NodeRecord;
 use baton_model::port::machine::Machines;
-use baton_model::rollout::Unbootable;
+use baton_model::rollout::{Deployment, Unbootable};
 use baton_model::state::ClusterState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -36,12 +36,13 @@ pub fn preview(
     nodes: &[Arc<NodeRecord>],
     limit: usize,
     provided: Provided,
-    keeps_data: bool,
+    wanted: &Deployment,
 ) -> DeployPreview {
-    let (site, mut causes) = (Site::new(state, conductors), BTreeMap::new());
+    let site = Site::new(state, conductors, nodes, wanted.network.as_deref());
+    let mut causes = BTreeMap::new();
     let (mut machines, mut with_raid) = (Vec::new(), Vec::new());
     for node in nodes {
-        let plan = Plan::of_preview(state, node, keeps_data, Arrays::expected(node, provided));
+        let plan = Plan::new(state, node, wanted, Arrays::expected(node, provided));
         with_raid.extend(plan.volumes.as_ref().map(|_| node.label()));
         let mut findings = site.findings(node);
         findings.extend(plan.findings_without_request());

@@ -114,15 +114,18 @@ pub(super) fn steps(node: &NodeRecord, wanted: &RaidConfig) -> Result<Vec<Value>
     if wanted.has_software() && wanted_mode(node) == BootMode::Bios {
         return Err("its target_raid_config is a software RAID, which `baton deploy` can boot only with UEFI".to_owned());
     }
-    let mut args =
-        json!({"raid_config": node.target_raid_config.to_map(), "delete_existing": true});
+    let mut step = apply_step(&node.target_raid_config.to_map().into());
     // Only the step for a controller has this argument.
     if node.interfaces.raid == RaidInterface::Redfish {
-        args["create_nonroot_volumes"] = true.into();
+        step["args"]["create_nonroot_volumes"] = true.into();
     }
-    Ok(vec![
-        json!({"interface": "raid", "step": "apply_configuration", "priority": PRIORITY, "args": args}),
-    ])
+    Ok(vec![step])
+}
+
+/// Returns the deploy step that replaces all volumes with those of `config`.
+pub(super) fn apply_step(config: &Value) -> Value {
+    let args = json!({"raid_config": config, "delete_existing": true});
+    json!({"interface": "raid", "step": "apply_configuration", "priority": PRIORITY, "args": args})
 }
 
 /// Whether `--raid` would create a volume on a controller that the node names.

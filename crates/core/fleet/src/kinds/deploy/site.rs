@@ -19,8 +19,9 @@ use baton_model::node::record::NodeRecord;
 use baton_model::port::cluster::{ClusterReport, HostFacts};
 use baton_model::rollout::Deployment;
 use baton_model::state::ClusterState;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 
 /// The hosts of the conductors.
 #[derive(Default)]
@@ -111,23 +112,33 @@ fn text_of(mac: [u8; 6]) -> String {
 pub(super) struct Site<'a> {
     state: &'a ClusterState,
     conductors: &'a ConductorHosts,
+    /// The network file of the deployment.
+    file: Option<&'a str>,
     addresses: HashMap<IpAddr, Vec<&'a NodeRecord>>,
     host_names: HashMap<String, Vec<&'a NodeRecord>>,
 }
 
 impl<'a> Site<'a> {
-    /// Reads all nodes once.
-    pub(super) fn new(state: &'a ClusterState, conductors: &'a ConductorHosts) -> Self {
+    /// Reads all nodes once. The `selected` ones get their addresses from a network `file`.
+    pub(super) fn new(
+        state: &'a ClusterState,
+        conductors: &'a ConductorHosts,
+        selected: &[Arc<NodeRecord>],
+        file: Option<&'a str>,
+    ) -> Self {
+        let selected = HashSet::<NodeId>::from_iter(selected.iter().map(|node| node.id));
         let mut site = Self {
             state,
             conductors,
+            file,
             addresses: HashMap::new(),
             host_names: HashMap::new(),
         };
         for node in state.nodes() {
             let reported = node.deployed_system().and_then(|system| system.started);
             let reported = reported.map(|started| started.address);
-            for ip in Network::addresses(node).into_iter().chain(reported) {
+            let file = file.filter(|_| selected.contains(&node.id));
+            for ip in Network::addresses(node, file).into_iter().chain(reported) {
                 site.addresses.entry(ip).or_default().push(node);
             }
             site.host_names
@@ -139,7 +150,7 @@ impl<'a> Site<'a> {
     }
 
     pub(super) fn findings(&self, node: &NodeRecord) -> Vec<Finding> {
-        let addresses = Network::addresses(node).into_iter();
+        let addresses = Network::addresses(node, self.file).into_iter();
         let mut all: Vec<Finding> = addresses.filter_map(|ip| self.conflict(node, ip)).collect();
         let namesakes = self
             .host_names

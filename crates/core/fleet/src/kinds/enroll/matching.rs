@@ -7,6 +7,7 @@
 use super::address::lacks_prefix;
 use super::fields::{OF_USERS, differs};
 use super::row::{Defaults, Wanted, authority, default_name, protocol_of, target, word};
+use super::serial::Serials;
 use crate::bulk::Item;
 use baton_inventory::{Place, Row};
 use baton_model::driver::BmcTarget;
@@ -44,6 +45,7 @@ pub struct Entry {
     pub(super) node: Option<NodeId>,
     /// Whether that node is verified, and has another BMC address than the row.
     pub(super) moves: bool,
+    pub(super) serials: Serials,
 }
 
 impl From<Entry> for Item<Entry> {
@@ -144,8 +146,8 @@ pub fn entries(
             nodes.push((system_of(&target), Arc::clone(node)));
         }
     }
-    let entries = rows.into_iter();
-    let entries = entries.map(|row| matcher.entry(state, row, defaults));
+    let entries = Serials::of(&rows).into_iter().zip(rows);
+    let entries = entries.map(|(serials, row)| matcher.entry(state, row, serials, defaults));
     let entries = entries.collect();
     let kept = &matcher.other_credentials;
     let warning = kept.first().map(|first| {
@@ -166,7 +168,13 @@ pub fn entries(
 }
 
 impl Matcher {
-    fn entry(&mut self, state: &ClusterState, row: Row, defaults: &Defaults) -> Entry {
+    fn entry(
+        &mut self,
+        state: &ClusterState,
+        row: Row,
+        serials: Serials,
+        defaults: &Defaults,
+    ) -> Entry {
         let machine = row.machine.as_ref().ok();
         let bmc = machine.and_then(|machine| machine.bmc.as_ref());
         let own = machine.and_then(|machine| machine.name.clone());
@@ -215,6 +223,7 @@ impl Matcher {
             wanted,
             node,
             moves,
+            serials,
         }
     }
 

@@ -14,6 +14,8 @@ use baton_fleet::bulk::{AT_ONCE_MAX, Operation};
 use baton_fleet::kinds::deploy::{self, ConductorHosts, Deploy};
 use baton_fleet::kinds::selector_names_only;
 use baton_fleet::places::{Widening, take_turns};
+use baton_inventory::distribution::Distribution;
+use baton_inventory::user_data;
 use baton_model::boot_report::has_port;
 use baton_model::hardware::PowerDriver;
 use baton_model::ids::{NodeId, WallMs};
@@ -34,15 +36,23 @@ const NEEDS_PXE_SERVER: &str =
     "warning: unless your own PXE server boots it, correct its deploy_kernel and deploy_ramdisk";
 
 /// The size of a deployment's image, keys and user data, which each of its nodes stores.
-const REQUEST_BYTES_MAX: usize = 64 << 10;
+pub(super) const REQUEST_BYTES_MAX: usize = 64 << 10;
 
 /// `POST /admin/v1/bulk/deploy/user-data`
 pub(in crate::admin) async fn check_user_data(
     body: JsonBody<UserData>,
 ) -> JsonResult<UserDataWarnings> {
-    let text = body.parse(r#""user_data""#)?.user_data;
-    let warnings = blocking(|| baton_inventory::user_data::warnings(&text));
+    let request = body.parse(r#""user_data""#)?;
+    let found = request.image.as_deref().and_then(Distribution::of);
+    let program = found.map(|found| found.program);
+    let warnings =
+        blocking(|| user_data::warnings(&request.user_data, program, !request.without_keys));
     Ok(JsonReply::of(&UserDataWarnings { warnings }))
+}
+
+pub(super) fn too_large(field: &str) -> AdminError {
+    let text = format!("`{field}` has more than {} KiB.", REQUEST_BYTES_MAX >> 10);
+    AdminError::new(StatusCode::PAYLOAD_TOO_LARGE, text)
 }
 
 /// A valid request, whose image is not verified yet.
@@ -84,15 +94,17 @@ impl Checked {
             .as_ref()
             .ok_or_else(|| AdminError::bad(missing))?;
         if serde_json::to_vec(request).is_ok_and(|json| json.len() > REQUEST_BYTES_MAX) {
-            let text = format!("`deploy` has more than {} KiB.", REQUEST_BYTES_MAX >> 10);
-            return Err(AdminError::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+            return Err(too_large("deploy"));
         }
         let mut wanted = deploy::parse(request).map_err(AdminError::bad)?;
         if wanted.kexec && !caller.provided().kexec {
             let text = "--kexec needs `kexec = true` in the section [deploy] of each conductor.";
             return Err(AdminError::conflict(text));
-        } else if wanted.kexec && !records.has(Feature::Kexec) {
-            let text = "--kexec needs feature level 10. Finish the upgrade of all conductors.";
+        } else if wanted.kexec && !records.has(Feature::Kexec)
+            || (wanted.mirror || wanted.network.is_some())
+                && !records.has(Feature::RackDescriptions)
+        {
+            let text = "--kexec, --mirror and --network need feature level 10. Finish the upgrade of all conductors.";
             return Err(AdminError::conflict(text));
         }
         wanted.allocations =

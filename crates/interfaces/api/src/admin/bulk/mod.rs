@@ -91,7 +91,7 @@ struct Plan {
 impl Plan {
     /// Selects the nodes for `action`. A power action skips nodes in maintenance, and a start skips
     /// machines that leak. Such a node is included only if the selector names it explicitly, or in
-    /// an emergency power-off. An action that erases skips the hosts of conductors in the same way.
+    /// an emergency power-off. An action that erases or inspects skips the hosts of conductors in the same way.
     fn new(
         admin: &Admin,
         identity: &Identity,
@@ -125,7 +125,7 @@ impl Plan {
                 reason => reason.is_none(),
             });
         }
-        if action.impact() == Impact::Erases {
+        if action.impact() == Impact::Erases || action == Action::Inspect {
             let mut warnings = Vec::from_iter(warning);
             warnings.extend(spare_by_ports(admin, records, select, &mut nodes));
             warning = (!warnings.is_empty()).then(|| warnings.join("; "));
@@ -192,6 +192,14 @@ fn describe(
         &query.select,
         query.skip_unknown,
     )?;
+    if query
+        .network
+        .as_ref()
+        .is_some_and(|file| file.len() > deploy::REQUEST_BYTES_MAX)
+    {
+        return Err(deploy::too_large("network"));
+    }
+    let wanted = kinds::deploy::parse_preview(query).map_err(AdminError::bad)?;
     let limit = query.limit.unwrap_or(usize::MAX);
     let listed = plan.nodes.iter().take(limit);
     let is_active = |node: &&Arc<NodeRecord>| match action {
@@ -225,18 +233,12 @@ fn describe(
                 &plan.nodes,
                 limit.min(PLANS_MAX),
                 provided,
-                query.keep_data,
+                &wanted,
             );
             preview.left_out_by_image = plan.left_out.len();
             preview
         }),
-        effects: action.effects(
-            records,
-            &query.select,
-            &plan.nodes,
-            provided,
-            query.keep_data,
-        ),
+        effects: action.effects(records, &query.select, &plan.nodes, provided, &wanted),
         refusals: action.refusals(records, &query.select, &plan.nodes, provided),
         warning: plan.warning,
         as_of: plan.confirmed.as_of,

@@ -6,7 +6,7 @@
 
 import { get } from './api.js';
 import { AT_ONCE, effects, FAILURES, failureRule, outage } from './bulk.js';
-import { ask, confirm, count, el, field, machines, table, trouble } from './draw.js';
+import { ask, confirm, count, el, field, machines, table } from './draw.js';
 import { listed } from './question.js';
 import { recentFields, remember } from './recent.js';
 import { hasRole } from './user.js';
@@ -37,7 +37,18 @@ const firstBoot = el('select', {}, [
   el('option', { value: 'cloud-init' }, 'cloud-init'),
   el('option', { value: 'ignition' }, 'Ignition'),
 ]);
-const userData = el('textarea', { ...TEXT, rows: 2, placeholder: '#cloud-config, a script, or JSON for Ignition' });
+const userData = el('textarea', {
+  ...TEXT,
+  rows: 2,
+  placeholder: '#cloud-config, a script, or JSON for Ignition',
+  oninput: () => {
+    keys.required = !userData.value.trim();
+  },
+});
+const network = el('textarea', { ...TEXT, rows: 2, placeholder: "Bonds, VLANs and addresses in netplan's syntax" });
+
+/** @type {(input: HTMLTextAreaElement) => string | undefined} */
+const textOf = (input) => (input.value.trim() ? input.value : undefined);
 
 /** @type {(input: HTMLInputElement, text: string, isShown: boolean) => HTMLElement | string} */
 const choice = (input, text, isShown) => (isShown ? el('label', { class: 'check' }, input, text) : '');
@@ -81,11 +92,12 @@ const startRollout = async (send, deploy, canary, limits) => {
 
 /**
  * Whether the user data is sound, or the operator accepts its warnings.
- * @type {(text: string) => Promise<unknown>}
+ * @type {(deploy: DeployRequest) => Promise<unknown>}
  */
-const acceptsUserData = async (text) => {
+const acceptsUserData = async (deploy) => {
+  const request = { user_data: deploy.user_data, image: deploy.image, without_keys: !textOf(keys) };
   /** @type {UserDataWarnings} */
-  const { warnings } = await ask('/admin/v1/bulk/deploy/user-data', 'POST', { user_data: text });
+  const { warnings } = await ask('/admin/v1/bulk/deploy/user-data', 'POST', request);
   const shown = warnings.map((warning) => el('p', { class: 'warning' }, `Warning: ${warning}.`));
   return warnings.length === 0 || confirm('Deploy with this user data?', shown, YES);
 };
@@ -100,6 +112,7 @@ const newChoices = (plan) => ({
   leave: mode(plan.active < plan.matching),
   keepData: mode(),
   overwrite: mode(),
+  mirror: el('input', { type: 'checkbox' }),
   canary: el('input', { type: 'checkbox', checked: true }),
   wait: el('input', { type: 'checkbox', checked: true }),
   atOnce: el('input', { type: 'number', min: 1, placeholder: `${AT_ONCE}, and more after the first success` }),
@@ -116,7 +129,7 @@ let unfinished = null;
 const form = async (plan, select) => {
   const target = JSON.stringify([select, plan.names, plan.matching, plan.active]);
   const choices = unfinished?.target === target ? unfinished.choices : newChoices(plan);
-  const { leave, keepData, overwrite, canary, wait, atOnce, failures } = choices;
+  const { leave, keepData, overwrite, mirror, canary, wait, atOnce, failures } = choices;
   const obstacle = whyNoRollout(plan);
   const effect = el('div', {});
   const plans = el('div', {});
@@ -125,9 +138,12 @@ const form = async (plan, select) => {
   const replaces = () => overwrite.checked || keepData.checked;
   const yes = () => (keepData.checked ? 'Reinstall' : YES);
   const drawPlans = async () => {
-    const query = { select, limit: plan.names.length, keep_data: true };
-    const kept = keepData.checked && (await get('/admin/v1/bulk/{action}', { path: { action: 'deploy' }, query }));
-    const shown = (keepData.checked && kept) || plan;
+    const options = () => ({ keep_data: keepData.checked, mirror: mirror.checked, network: textOf(network) });
+    const asked = options();
+    const query = { select, limit: plan.names.length, ...asked };
+    const isPlain = !Object.values(asked).some(Boolean);
+    const shown = isPlain ? plan : await get('/admin/v1/bulk/{action}', { path: { action: 'deploy' }, query });
+    if (JSON.stringify(asked) !== JSON.stringify(options())) return;
     effect.replaceChildren(...effects(shown).map((line) => el('p', {}, line)));
     plans.replaceChildren(...(shown.deploy ? previewOf(shown.deploy, plan.matching) : []));
   };
@@ -142,18 +158,23 @@ const form = async (plan, select) => {
     const button = summary.closest('dialog')?.querySelector('#ask-yes');
     if (button) button.textContent = yes();
   };
+  // The mistake in a network file stands in place of the preview.
+  const redrawPlans = () => drawPlans().catch((error) => plans.replaceChildren(el('p', { class: 'warning' }, error.message)));
   const choose = () => {
+    mirror.disabled = keepData.checked;
+    mirror.checked &&= !keepData.checked;
     // A replacement begins with one machine at a time.
     if (replaces()) {
       atOnce.value ||= '1';
       failures.value ||= '0';
     }
     drawSummary();
-    drawPlans().catch((error) => trouble(error.message));
+    redrawPlans();
   };
   for (const input of [atOnce, failures, canary]) input.oninput = drawSummary;
   for (const input of [leave, keepData, overwrite]) input.onchange = choose;
-  await drawPlans();
+  for (const input of [mirror, network]) input.onchange = redrawPlans;
+  await redrawPlans();
   drawSummary();
   const inUse = `${machines(plan.active)} in use`;
   const modes = el('fieldset', { class: 'modes' }, [
@@ -172,6 +193,8 @@ const form = async (plan, select) => {
       field('Public SSH keys, one in each line', keys),
       field('The image is configured by', firstBoot),
       field('User data (optional)', userData),
+      field('Network file (optional)', network),
+      choice(mirror, 'Install on a software mirror of the two smallest disks.', true),
       plans,
       plan.active > 0 ? modes : '',
       choice(wait, `Wait up to ${WAIT_MINUTES} minutes until each installed system reports its start.`, true),
@@ -187,16 +210,18 @@ const form = async (plan, select) => {
       const deploy = {
         image: image.value.trim(),
         checksum: checksum.value.trim() || undefined,
-        ssh_keys: [keys.value],
+        ssh_keys: textOf(keys) ? [keys.value] : [],
         first_boot: firstBoot.value || undefined,
-        user_data: userData.value.trim() ? userData.value : undefined,
+        user_data: textOf(userData),
+        network: textOf(network),
+        mirror: mirror.checked || undefined,
         wait_minutes: wait.checked ? WAIT_MINUTES : undefined,
         overwrite: overwrite.checked,
         keep_data: keepData.checked || undefined,
       };
       const limits = { at_once: Number(atOnce.value) || undefined, failures: Number(failures.value || usualFailures()) };
-      const lines = keys.value.trim().split(/\s*\n\s*/);
-      if (deploy.user_data && !(await acceptsUserData(deploy.user_data))) return;
+      const lines = keys.value.trim().split(/\s*\n\s*/).filter(Boolean);
+      if (deploy.user_data && !(await acceptsUserData(deploy))) return;
       /** @type {Send} */
       const sendAndRemember = async (...request) => {
         const result = await send(...request);

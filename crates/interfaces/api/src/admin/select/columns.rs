@@ -1,7 +1,10 @@
-//! The columns of `GET /admin/v1/fleet` that a client names by the paths of fields.
+//! The columns of `GET /admin/v1/fleet` that a client names by the paths of fields, or by the
+//! keys of filters.
 
+use super::FilterKey;
 use super::field::{FieldPath, FieldReader, PATHS_MAX};
 use crate::admin::error::AdminError;
+use baton_model::ids::WallMs;
 use baton_model::node::record::NodeRecord;
 use baton_model::state::ClusterState;
 use serde_json::Value;
@@ -11,10 +14,16 @@ use std::collections::BTreeMap;
 /// take gigabytes.
 const BYTES_MAX: usize = 8 << 20;
 
+/// A field wins against the filter of the same name.
+enum Column {
+    Field(FieldPath),
+    Filter(FilterKey),
+}
+
 pub(in crate::admin) struct FieldColumns {
     reader: FieldReader,
     /// `None` stands for a value that is unknown.
-    columns: Vec<(FieldPath, Vec<Option<Value>>)>,
+    columns: Vec<(Column, Vec<Option<Value>>)>,
     bytes: usize,
 }
 
@@ -23,13 +32,15 @@ impl FieldColumns {
     pub(in crate::admin) fn new(paths: &str, reader: FieldReader) -> Result<Self, AdminError> {
         let mut columns = Vec::new();
         for text in paths.split_terminator(',') {
-            let path = FieldPath::parse(text).ok_or_else(|| {
-                AdminError::bad(format!(
-                    "`{text:.80}` is no column, and no path of a field such as `extra/asset`."
-                ))
-            })?;
-            reader.check(&path)?;
-            columns.push((path, Vec::new()));
+            let column = match FieldPath::parse(text) {
+                Some(path) => reader.check(&path).map(|()| Column::Field(path))?,
+                None => FilterKey::of_column(text).map(Column::Filter).ok_or_else(|| {
+                    AdminError::bad(format!(
+                        "`{text:.80}` is no column, and no path of a field such as `extra/asset`."
+                    ))
+                })?,
+            };
+            columns.push((column, Vec::new()));
             if columns.len() > PATHS_MAX {
                 return Err(AdminError::bad(format!("Name at most {PATHS_MAX} fields.")));
             }
@@ -41,12 +52,20 @@ impl FieldColumns {
         })
     }
 
-    pub(in crate::admin) fn add_row(&mut self, state: &ClusterState, node: &NodeRecord) {
+    pub(in crate::admin) fn add_row(
+        &mut self,
+        state: &ClusterState,
+        node: &NodeRecord,
+        now: WallMs,
+    ) {
         if self.bytes > BYTES_MAX {
             return;
         }
-        for (path, values) in &mut self.columns {
-            let value = self.reader.value(path, state, node);
+        for (column, values) in &mut self.columns {
+            let value = match column {
+                Column::Field(path) => self.reader.value(path, state, node),
+                Column::Filter(key) => Some(key.shown(state, node, now)),
+            };
             self.bytes += value.as_ref().unwrap_or(&Value::Null).to_string().len() + 1;
             values.push(value);
         }
@@ -54,7 +73,14 @@ impl FieldColumns {
 
     /// Warns of a path that is probably mistyped.
     pub(in crate::admin) fn warning(&self) -> Option<String> {
-        let (path, _) = self.columns.iter().find(|(path, values)| {
+        let mut fields = self
+            .columns
+            .iter()
+            .filter_map(|(column, values)| match column {
+                Column::Field(path) => Some((path, values)),
+                Column::Filter(_) => None,
+            });
+        let (path, _) = fields.find(|(path, values)| {
             let mut known = values.iter().flatten().peekable();
             let has_known = known.peek().is_some();
             !path.is_declared() && has_known && !known.any(|value| path.is_present(value))
@@ -69,9 +95,13 @@ impl FieldColumns {
                 BYTES_MAX >> 20
             )));
         }
-        let columns = self.columns.into_iter().map(|(path, values)| {
+        let columns = self.columns.into_iter().map(|(column, values)| {
+            let name = match column {
+                Column::Field(path) => path.to_string(),
+                Column::Filter(key) => key.key().to_owned(),
+            };
             let values = values.into_iter().map(Option::unwrap_or_default);
-            (path.to_string(), values.collect())
+            (name, values.collect())
         });
         Ok(columns.collect())
     }

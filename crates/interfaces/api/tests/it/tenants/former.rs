@@ -2,6 +2,7 @@
 
 use super::{ADMIN, BLUE, Machine, RED, Site, TO_AVAILABLE};
 use crate::policies::world_at_level;
+use baton_model::authority::authors::is_extra_of_former_project;
 use baton_model::command::{Command, EditNode, NodeChange};
 use baton_model::json::Json;
 use baton_model::nic;
@@ -39,6 +40,8 @@ async fn only_the_address_of_a_lessee_ends() {
         set(&site, ADMIN, &node, "lessee", json!("green")).await;
         let expected = if stays { extra } else { json!({"note": "a"}) };
         assert_eq!(nic::extra(&site.record(&node)), expected, "{author}");
+        let is_in_no_network_file = is_extra_of_former_project(&site.record(&node), "note");
+        assert_eq!(is_in_no_network_file, !stays, "{author}");
     }
 }
 

@@ -273,7 +273,7 @@ fn an_image_that_does_not_fit_the_inspected_disk_gets_a_warning() {
             vec![object(Kind::Inventory, NODE.0, &inventory)],
             &wanted,
         );
-        let warning = plan.warning_after_preview(&state, &node);
+        let warning = plan.warning_after_preview(&state, &node, &wanted);
         assert_eq!(
             warning.is_some_and(|text| text.contains("do not fit")),
             warns

@@ -254,7 +254,7 @@ fn netplan_takes_the_network_of_a_plan_unless_that_has_a_warning() {
         if data.is_null() || warns("the system no address") {
             continue;
         }
-        let has_group = super::super::links::link(&data, |one| one["id"] == "bond").is_some();
+        let has_group = baton_model::nic::links::link(&data, |one| one["id"] == "bond").is_some();
         assert_eq!(warns("netplan"), has_group && !is_clear, "{data}");
         assert!(!(is_inspected && warns("15 characters")), "{data}");
         let mut lines = Vec::from_iter(lines.into_iter().filter(|_| has_group));
@@ -330,5 +330,75 @@ fn an_address_gets_the_same_checks_in_each_field() {
             let found = found.into_iter().find(|text| findings.contains(text));
             assert_eq!(found, doubt, "{field}: {findings}");
         }
+    }
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn netplan_gets_back_what_a_network_file_says() {
+    use baton_model::nic::cards::{self, CardMatch};
+    const FRONT: &str = r#"ethernets: {front: {match: {name: "enp130s0f?np?"}}}"#;
+    let files: [(String, &[&str]); 3] = [
+        (
+            format!(
+                r#"{FRONT}, vlans: {{storage: {{id: 120, link: up, mtu: 1400, addresses: ["2001:db8::{{extra/host}}/64"]}}}},
+                bonds: {{up: {{interfaces: [front], mtu: 9000, addresses: ["{{extra/address}}"],
+                  parameters: {{mode: 802.3ad, lacp-rate: fast, transmit-hash-policy: layer3+4, min-links: 1, up-delay: 200}},
+                  routes: [{{to: default, via: 192.0.2.1}}, {{to: 198.51.100.0/24, via: 192.0.2.3, metric: 50}}],
+                  nameservers: {{addresses: [192.0.2.2], search: [example.org]}}}}}}"#
+            ),
+            &[
+                "Name=bond0.120", "Id=120", "Address=2001:db8::7/64", "MTUBytes=1400", "MTUBytes=9000",
+                "Address=192.0.2.7/24", "Mode=802.3ad", "LACPTransmitRate=fast", "TransmitHashPolicy=layer3+4",
+                "MinLinks=1", "UpDelaySec=200ms", "MIIMonitorSec=100ms", "Gateway=192.0.2.1", "Metric=50",
+                "Destination=198.51.100.0/24", "DNS=192.0.2.2", "Domains=example.org", "Bond=bond0",
+            ],
+        ),
+        (
+            "ethernets: {enp130s0f1np1: {}}, vlans: {a: {id: 4000, link: enp130s0f1np1, dhcp4: true}}".to_owned(),
+            &["Id=4000", "DHCP=ipv4", "PermanentMACAddress=00:00:5e:00:53:02"],
+        ),
+        (
+            "ethernets: {a: {match: {driver: tg3}, dhcp4: true, dhcp6: true}}".to_owned(),
+            &["DHCP=yes", "PermanentMACAddress=00:00:5e:00:53:03"],
+        ),
+    ];
+    let all = MACS.into_iter().zip([
+        ("enp130s0f0np0", "ice"),
+        ("enp130s0f1np1", "ice"),
+        ("eno1", "tg3"),
+    ]);
+    let interface =
+        |(mac, (name, driver))| json!({"mac_address": mac, "name": name, "driver": driver});
+    let inventory = json!({"interfaces": Value::from_iter(all.clone().map(interface))});
+    let names = Value::from_iter(all.map(|(mac, (name, _))| (mac, name)));
+    let mut node = node();
+    node.kept.update(Kept::field(
+        "extra",
+        &json!({"address": "192.0.2.7/24", "host": 7}),
+    ));
+    let case = |(file, _): &(String, _)| {
+        let file = baton_inventory::netplan::check(&format!("{{network: {{{file}}}}}")).unwrap();
+        let wanted = Deployment {
+            network: Some(file.into()),
+            ..Deployment::default()
+        };
+        let mut drive = plan(&node, Vec::new(), &wanted).1.arguments["configdrive"].take();
+        let wanted = drive["meta_data"][baton_model::node::system::MARKER]
+            [baton_model::node::system::CARDS]
+            .take();
+        let wanted: Vec<CardMatch> = serde_json::from_value(wanted).unwrap();
+        cards::insert(
+            &mut drive["network_data"],
+            &cards::find(&wanted, &inventory).unwrap(),
+        );
+        json!({"names": names, "network_data": drive["network_data"]})
+    };
+    for ((_, lines), result) in files.iter().zip(judge("netplan", files.iter().map(case))) {
+        let written = Vec::from_iter(result["files"].as_str().unwrap_or_default().lines());
+        let missing = Vec::from_iter(lines.iter().filter(|line| !written.contains(line)));
+        assert!(missing.is_empty(), "{missing:?}: {result}");
+        let mut names = written.iter().filter_map(|line| line.strip_prefix("Name="));
+        assert!(names.all(|name| name.len() <= 15), "{result}");
     }
 }

@@ -91,7 +91,7 @@ fn user_data_gets_a_warning_exactly_if_cloud_init_loses_it_or_the_default_user()
         .iter()
         .zip(judge("user_data", files.iter().map(on_drive)))
     {
-        let warnings = baton_inventory::user_data::warnings(file);
+        let warnings = baton_inventory::user_data::warnings(file, None, true);
         wrong.extend((works != warnings.is_empty()).then(|| format!("{file:?}: {warnings:?}")));
     }
     assert!(wrong.is_empty(), "{}", Vec::from_iter(wrong).join("\n"));

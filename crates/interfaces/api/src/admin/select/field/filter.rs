@@ -83,14 +83,16 @@ impl FieldFilter {
     /// nothing. Hardware and firmware are compared with what is wanted, which no machine may have
     /// yet.
     fn excluded(&self) -> Vec<String> {
-        let (Comparison::NoneOf(patterns), Root::Node(_)) = (&self.comparison, self.path.root)
+        let (Comparison::NoneOf(patterns), Root::Node(_) | Root::Fact(_)) =
+            (&self.comparison, self.path.root)
         else {
             return Vec::new();
         };
         let is_literal = |pattern: &&String| {
             let word = pattern.as_str();
             let is_keyword = word == NONE || TRUE.contains(&word) || FALSE.contains(&word);
-            !is_keyword && !word.contains('*')
+            // People write a model as a pattern, so a `*` shows no intention there.
+            !is_keyword && (!word.contains('*') || matches!(self.path.root, Root::Fact(_)))
         };
         patterns.iter().filter(is_literal).cloned().collect()
     }
@@ -163,6 +165,9 @@ pub(in crate::admin::select) fn slip(
     let unseen = all.first()?;
     let path = unseen.path;
     Some(match unseen.values.first() {
+        Some(value) if matches!(path.root, Root::Fact(_)) => {
+            format!("no node has '{value}' in `{path}`, so `!=` excludes nothing")
+        }
         Some(value) if !unseen.lacks_path => format!(
             "no node has '{value}' in `{path}`, so `!=` excludes nothing; if you mean it, write \
              '{path}!={value}*'"

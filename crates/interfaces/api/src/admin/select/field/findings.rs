@@ -183,17 +183,25 @@ fn parse_part(object: &str, name: Option<&str>, pointer: &str) -> Value {
     part
 }
 
-/// Returns `VENDOR:DEVICE` for each GPU; `None` if the inspection has listed no PCI devices. The
-/// deploy agent reports those in `plugin_data`, and a BMC in the inventory.
+/// Returns `VENDOR:DEVICE` for each GPU, or else the models that a BMC lists as processors; `None`
+/// if the inspection has listed neither. The deploy agent reports PCI devices in `plugin_data`, and
+/// a BMC in the inventory.
 fn gpus(body: &str) -> Option<Vec<String>> {
-    // `contains` is many times faster than `find`, and than skipping the other members.
-    if !body.contains(r#""pci_devices":"#) {
-        return None;
-    }
-    let listed_in = |part| member(member(body, part)?, "pci_devices");
-    let listed = listed_in("plugin_data").or_else(|| listed_in("inventory"))?;
-    let devices: Vec<Value> = serde_json::from_str(listed).ok()?;
-    Some(devices.iter().filter_map(gpu).collect())
+    let listed_in = |part, key: &str| {
+        // `contains` is many times faster than `find`, and than skipping the other members.
+        let body = body.contains(key).then_some(body)?;
+        member(member(body, part)?, key)
+    };
+    let devices =
+        listed_in("plugin_data", "pci_devices").or_else(|| listed_in("inventory", "pci_devices"));
+    let devices = devices.and_then(|listed| serde_json::from_str::<Vec<Value>>(listed).ok());
+    let by_id = devices.map(|devices| Vec::from_iter(devices.iter().filter_map(gpu)));
+    let by_model = || serde_json::from_str(listed_in("inventory", "gpu_models")?).ok();
+    by_id
+        .clone()
+        .filter(|ids| !ids.is_empty())
+        .or_else(by_model)
+        .or(by_id)
 }
 
 fn gpu(device: &Value) -> Option<String> {

@@ -2,9 +2,11 @@
 //! `firmware/bmc` or `inventory/disks/size`. Filters and columns get their values only from a
 //! [`FieldReader`], which masks secrets, so a pattern cannot guess one letter by letter.
 
+mod facts;
 mod filter;
 mod findings;
 
+pub(super) use self::facts::Fact;
 pub(super) use self::filter::{FieldFilter, slip};
 pub(super) use self::findings::system_vendor;
 
@@ -39,6 +41,7 @@ const COUNT: &str = "count";
 enum Root {
     Node(&'static Field<Node>),
     Findings(Findings),
+    Fact(&'static Fact),
 }
 
 /// A parsed path.
@@ -56,10 +59,9 @@ impl FieldPath {
         let name = parts.next()?;
         // The others are links.
         let has_value = |field: &&Field<Node>| field.show == Show::Selectable || field.sortable;
-        let root = match Findings::named(name) {
-            Some(findings) => Root::Findings(findings),
-            None => Root::Node(NODES.field(name).filter(has_value)?),
-        };
+        let root = (NODES.field(name).filter(has_value).map(Root::Node))
+            .or_else(|| Fact::named(text).map(Root::Fact));
+        let root = Findings::named(name).map(Root::Findings).or(root)?;
         let segments = Vec::from_iter(parts.map(|part| part.replace("~1", "/").replace("~0", "~")));
         (!segments.iter().any(String::is_empty)).then(|| Self {
             text: text.into(),
@@ -78,7 +80,7 @@ impl FieldPath {
 
     /// Whether every node has this path, so that it cannot be mistyped.
     pub(in crate::admin) const fn is_declared(&self) -> bool {
-        matches!(self.root, Root::Node(_)) && self.segments.is_empty()
+        matches!(self.root, Root::Node(_) | Root::Fact(_)) && self.segments.is_empty()
     }
 
     /// Whether a node with this value has the path.
@@ -118,7 +120,7 @@ impl FieldReader {
     fn access_to(&self, path: &FieldPath) -> Result<&Access, Action> {
         let access = self.access.as_ref().ok_or(READ_NODE)?;
         let action = match path.root {
-            Root::Node(_) => READ_NODE,
+            Root::Node(_) | Root::Fact(_) => READ_NODE,
             Root::Findings(findings) => findings.action(),
         };
         let is_allowed = access.allows(action, ResourceOwnership::unknown);
@@ -148,6 +150,7 @@ impl FieldReader {
         let access = self.access_to(path).ok()?;
         let field = match path.root {
             Root::Node(field) => field,
+            Root::Fact(fact) => return fact.of(state, node),
             Root::Findings(findings) => {
                 return findings.value(path, state, node.id, &self.last_loaded);
             }

@@ -6,6 +6,10 @@
 
 use serde_json::{Map, Value};
 
+/// How often Linux checks the links of a bond, in milliseconds. Without such checks, a bond does
+/// not fail over. The kernel's manual recommends this value.
+pub const LINK_CHECK_MS: u32 = 100;
+
 /// The maximum length of an interface's name in Linux.
 const NAME_CHARS_MAX: usize = 15;
 
@@ -34,12 +38,13 @@ const NAMED_VALUES: [(&str, &str); 7] = [
     ),
 ];
 
-pub(super) fn link(data: &Value, is_wanted: impl Fn(&Value) -> bool) -> Option<&Value> {
+/// Returns the first link of `data` that is wanted.
+pub fn link(data: &Value, is_wanted: impl Fn(&Value) -> bool) -> Option<&Value> {
     data["links"].as_array()?.iter().find(|one| is_wanted(one))
 }
 
 /// Gives the links of `data` what they lack. `inventory` is that of the machine, or null.
-pub(super) fn complete(data: &mut Value, inventory: &Value) {
+pub fn complete(data: &mut Value, inventory: &Value) {
     let given = data.clone();
     let links = data.get_mut("links").and_then(Value::as_array_mut);
     for (number, one) in links.into_iter().flatten().enumerate() {
@@ -131,11 +136,15 @@ fn has_long_vlan(data: &Value, card: &Value, name: &str) -> bool {
 }
 
 /// Returns what can keep completed `data` from working.
-pub(super) fn doubts(data: &Value, inventory: &Value) -> impl Iterator<Item = &'static str> {
+pub fn doubts(data: &Value, inventory: &Value) -> impl Iterator<Item = &'static str> {
     let may_be_long = |card: &Value| match card["name"].as_str().or(inspected_name(inventory, card))
     {
         Some(name) => has_long_vlan(data, card, name),
-        None => link(data, |vlan| is_vlan_on(vlan, card)).is_some(),
+        // A card without an address gets its name when the agent has found it.
+        None => {
+            !card["ethernet_mac_address"].is_null()
+                && link(data, |vlan| is_vlan_on(vlan, card)).is_some()
+        }
     };
     let has_unknown_value = |bond: &Value| {
         NAMED_VALUES.iter().any(|(key, names)| {
