@@ -53,6 +53,7 @@ mod tests {
     use std::process::{Command, Stdio};
 
     #[test]
+    #[ignore = "needs programs"]
     fn the_archive_follows_the_ramdisk_and_has_all_files_of_the_folder() {
         let mut bytes = Vec::new();
         let joined = Extents::of(append_to(b"ramdisk".to_vec().into()));
@@ -70,5 +71,29 @@ mod tests {
         let mut compare = Command::new("diff");
         compare.args(["-r", "-x", "__pycache__"]).arg(source);
         assert!(compare.arg(folder.path()).status().unwrap().success());
+    }
+
+    /// Runs classes of `tests/agent/addition.py`.
+    fn passes(line: &str) {
+        let mut shell = Command::new("sh");
+        shell.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/agent"));
+        let output = shell.args(["-c", line]).output().unwrap();
+        assert!(
+            output.status.success(),
+            "{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+    }
+
+    #[test]
+    #[ignore = "needs programs"]
+    fn the_real_agent_finds_the_commands_and_the_default_boot_entry() {
+        passes("python3 -B addition.py Entries Commands Ramdisks");
+    }
+
+    #[test]
+    #[ignore = "needs root"]
+    fn the_kernel_is_read_from_a_written_disk() {
+        passes("unshare --mount python3 -B addition.py Disks");
     }
 }
