@@ -82,8 +82,8 @@ section! {
     ramdisk_image_download_source: DownloadSource = "http";
     /// The networks in which machines run the deploy agent. Only callers from these networks can
     /// get an agent's token or send inspection data. This applies both at `listen` and at the port
-    /// of the API. Empty: callers from any network are accepted; but with Keystone authentication,
-    /// they are accepted only at `listen`.
+    /// of the API. Empty: callers from any network are accepted; but with Keystone or a user of a
+    /// project, they are accepted only at `listen`.
     agent_networks: Vec<Subnet> = [], ours, live;
     /// Follow HTTP redirects from an image server to other hosts with private addresses. Only set
     /// this if you trust all servers that users take images from: a malicious server could make

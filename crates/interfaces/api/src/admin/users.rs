@@ -157,8 +157,7 @@ fn check_name(kind: &str, name: &str) -> Result<(), AdminError> {
     })
 }
 
-/// Returns how the user of a project can reach other machines with this conductor's options. A new
-/// user changes none of them, because agents and scripts depend on them.
+/// Returns how the user of a project can reach other machines with this conductor's options.
 fn open_ways(caller: &Caller) -> Vec<String> {
     let options = caller.cluster.options();
     let ways = [
@@ -167,8 +166,8 @@ fn open_ways(caller: &Caller) -> Vec<String> {
             "the API needs no login, so this user can do everything without the token; set `auth_strategy`",
         ),
         (
-            options.agent_networks.is_empty() && !options.auth.has_projects(),
-            "whoever reaches the API can pose as the deploy agent of a booting machine; set `agent_networks` in [deploy]",
+            options.agent_networks.is_empty(),
+            "whoever reaches `[deploy] listen` can pose as the deploy agent of a booting machine; keep this user away from it, or set `agent_networks`",
         ),
     ];
     let open = ways.into_iter().filter(|(is_open, _)| *is_open);

@@ -6,10 +6,12 @@
 //! tenant who impersonates it.
 
 use super::identity::Peer;
+use super::identity::users::project_of;
 use crate::cluster::Cluster;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use baton_model::inspection::subnet::is_in;
+use baton_model::object::Kind;
 use std::convert::Infallible;
 use std::net::IpAddr;
 
@@ -27,11 +29,17 @@ pub(crate) struct Origin {
 impl Origin {
     /// Whether the request's source is accepted for a deploy agent. If `agent_networks` is set, the
     /// caller's address must be in one of those networks. Otherwise requests to the deploy listener
-    /// are always accepted. Requests to the API port are accepted too, unless the API uses
-    /// Keystone, so that tenants' projects can use that port.
+    /// are always accepted. Requests to the API port are accepted too, unless projects use that
+    /// port: with Keystone, or as users of baton.
     pub(crate) fn may_be_agent(self, cluster: &Cluster) -> bool {
         let options = cluster.options();
-        self.is_accepted(&options.agent_networks, options.auth.has_projects())
+        let has_project_user = || {
+            let state = cluster.state();
+            let mut users = state.objects().after(Kind::User, None);
+            users.any(|user| project_of(user).is_some())
+        };
+        let is_api_closed = || options.auth.has_projects() || has_project_user();
+        self.is_accepted(&options.agent_networks, is_api_closed)
     }
 
     /// Returns the caller's address, for messages.
@@ -41,10 +49,10 @@ impl Origin {
     }
 
     /// Whether the source is accepted; `networks` is `[deploy] agent_networks`.
-    fn is_accepted(self, networks: &[String], is_api_closed: bool) -> bool {
+    fn is_accepted(self, networks: &[String], is_api_closed: impl Fn() -> bool) -> bool {
         let peer = self.peer();
         match networks {
-            [] => self.is_deploy_listener || !is_api_closed,
+            [] => self.is_deploy_listener || !is_api_closed(),
             all => all.iter().any(|network| is_in(&peer, network) == Ok(true)),
         }
     }
@@ -80,10 +88,10 @@ mod tests {
                     peer: peer.parse().ok(),
                     is_deploy_listener,
                 };
-                assert_eq!(origin.is_accepted(&networks, true), is_inside, "{peer}");
-                assert_eq!(origin.is_accepted(&networks, false), is_inside, "{peer}");
-                assert_eq!(origin.is_accepted(&[], true), is_deploy_listener, "{peer}");
-                assert!(origin.is_accepted(&[], false), "{peer}");
+                assert_eq!(origin.is_accepted(&networks, || true), is_inside, "{peer}");
+                assert_eq!(origin.is_accepted(&networks, || false), is_inside, "{peer}");
+                assert_eq!(origin.is_accepted(&[], || true), is_deploy_listener, "{peer}");
+                assert!(origin.is_accepted(&[], || false), "{peer}");
             }
         }
     }

@@ -1,5 +1,6 @@
 //! The calls of deploy agents.
 
+use crate::bulk::baton;
 use crate::policies::{ADMIN, request_as, world_with_policy_and_options};
 use crate::world::World;
 use axum::http::Method;
@@ -91,7 +92,7 @@ async fn the_port_of_the_api_takes_no_inspection_data_where_projects_reach_it() 
 }
 
 #[tokio::test]
-async fn agents_can_call_the_port_of_the_api_without_keystone() {
+async fn agents_can_call_the_port_of_the_api_until_a_project_has_a_user() {
     let change = |options: &mut baton_api::ApiOptions| {
         options.restrict_lookup = false;
         options.discovery_driver = Some("ipmi".into());
@@ -99,7 +100,7 @@ async fn agents_can_call_the_port_of_the_api_without_keystone() {
     let world = World::with(change);
     let data = json!({"inventory": {"interfaces": [{"name": "eth0", "mac_address": "52:54:00:00:00:01"}], "memory": {"physical_mb": 4096}}});
     world
-        .post("/v1/continue_inspection", data)
+        .post("/v1/continue_inspection", data.clone())
         .await
         .expect(200);
 
@@ -108,15 +109,19 @@ async fn agents_can_call_the_port_of_the_api_without_keystone() {
     let made = made.expect(201).json();
     let id = made["uuid"].as_str().expect("a text");
     let boot = r#"{"agent_secret_token": "of-the-agent", "agent_boot": {}}"#;
-    let boot = NodeChange::InternalInfo(Json::parse(boot).expect("an object"));
-    world
-        .cluster
-        .act(NodeId(id.parse().expect("a uuid")), vec![boot]);
-    let found = world.get(&format!("/v1/lookup?node_uuid={id}")).await;
-    assert_eq!(
-        found.expect(200).json()["config"]["agent_token"],
-        "of-the-agent"
-    );
+    for (options, is_open) in [("staff", true), ("pat --project red", false)] {
+        baton(&world, &format!("user add {options} --role admin")).await;
+        let boot = NodeChange::InternalInfo(Json::parse(boot).expect("an object"));
+        world
+            .cluster
+            .act(NodeId(id.parse().expect("a uuid")), vec![boot]);
+        let found = world.get(&format!("/v1/lookup?node_uuid={id}")).await;
+        let token = found.expect(200).json()["config"]["agent_token"].take();
+        assert_eq!(token == "of-the-agent", is_open, "{options}");
+    }
+    let mut data = data;
+    data["inventory"]["interfaces"][0]["mac_address"] = "52:54:00:00:00:02".into();
+    world.post("/v1/continue_inspection", data).await.expect(404);
 }
 
 const MAC: &str = "52:54:00:00:00:01";
