@@ -272,10 +272,14 @@ fn dispatch(command: Command) -> anyhow::Result<()> {
             return block_on(async { Ok(running.await?) });
         }
         Command::Audit { files } => {
-            let calls = check_audit_log(&files).map_err(anyhow::Error::msg)?;
-            output::print(&format!(
-                "verified {calls} entries; the audit log is intact"
-            ));
+            let verified = check_audit_log(&files).map_err(anyhow::Error::msg)?;
+            output::print(&match verified.period {
+                Some((first, last)) => format!(
+                    "verified {} entries from {first} to {last}; none between them was changed, added or removed",
+                    verified.entries
+                ),
+                None => "verified 0 entries".to_owned(),
+            });
         }
         Command::Cluster(command) => return block_on(cluster::run(command)),
         Command::ComputeSim(args) => return block_on(simulators::compute_sim(args)),

@@ -27,7 +27,7 @@ mod tests;
 pub use allocation::{allocations, is_in_use};
 pub use preview::{preview, twins};
 pub use raid::{missing_part, names_controller};
-pub use site::ConductorHosts;
+pub use site::{ConductorHosts, outdated_reports};
 
 use crate::backend::Request;
 use crate::bulk::Operation;
@@ -266,7 +266,14 @@ impl Kind for Deploy {
                 ),
                 false => ("already deployed", Stage::Unchanged),
             };
-            return Ok(Step::Report(self.result(text, node), stage));
+            let mut text = self.result(text, node);
+            if let Some((own, verified)) = self.other_checksums(&node.installed_image()) {
+                text += &format!(
+                    "; it runs an earlier file of this URL ({own:.12}), and other machines get the present one ({verified:.12}); \
+                     --overwrite or --keep-data installs that"
+                );
+            }
+            return Ok(Step::Report(text, stage));
         } else if is_awaited {
             return Err(node.last_error.as_deref().unwrap_or(CHANGED).into());
         }
@@ -437,15 +444,19 @@ impl Deploy {
         info.get(DIGEST) == self.info.get(DIGEST) && self.has_source(info)
     }
 
-    /// The file behind a URL can change. That counts only if the operator has named the new file by
-    /// its checksum. The number of digits stands for the algorithm.
+    /// The file behind a URL can change. That makes another deployment only if the operator has
+    /// named the new file by its checksum.
     fn is_same_image(&self, info: &Map<String, Value>) -> bool {
-        let of = |info: &Map<String, Value>| digits(info.get("image_checksum")?.as_str()?);
-        let both = of(info)
-            .zip(of(&self.info))
-            .filter(|_| self.wanted.compares_checksum);
         self.is_same_request(info)
-            && both.is_none_or(|(own, given)| own.len() != given.len() || own == given)
+            && !(self.wanted.compares_checksum && self.other_checksums(info).is_some())
+    }
+
+    /// Returns the checksum in `info` and that of this deployment, if they show different files.
+    /// The number of digits stands for the algorithm.
+    fn other_checksums(&self, info: &Map<String, Value>) -> Option<(String, String)> {
+        let of = |info: &Map<String, Value>| digits(info.get("image_checksum")?.as_str()?);
+        let both = of(info).zip(of(&self.info));
+        both.filter(|(own, given)| own.len() == given.len() && own != given)
     }
 
     /// Returns the result of a deployed machine.

@@ -11,6 +11,7 @@ use crate::cluster::scan::blocking;
 use crate::http::identity::Identity;
 use axum::extract::{Query, State};
 use baton_admin_types as wire;
+use baton_fleet::kinds::deploy::outdated_reports;
 use baton_admin_types::{Impact, Selector};
 use baton_model::node::power::PowerState;
 use baton_model::node::record::NodeRecord;
@@ -166,6 +167,7 @@ fn columns(
     let (state, now) = (admin.ports.state.copy(), admin.ports.env.clock.wall());
     let reader = FieldReader::new(&admin.ports.policy, caller);
     let mut fields = FieldColumns::new(&query.fields, reader)?;
+    let (outdated, mut without_address) = (outdated_reports(&state), Vec::new());
     let (total, warning) = each_selected(
         admin,
         caller,
@@ -187,7 +189,10 @@ fn columns(
             if started == Some(None) && super::details::can_report_start(node) {
                 fleet.silent.push(fleet.name.len());
             }
-            let address = started.flatten().map(|started| started.address.to_string());
+            let mut address = started.flatten().map(|started| started.address.to_string());
+            if outdated.contains(&node.id) {
+                without_address.extend(address.take().map(|address| (node.label(), address)));
+            }
             fleet.address.push(address);
             fleet.name.push(node.label());
             fields.add_row(state, node, now);
@@ -210,7 +215,11 @@ fn columns(
     fleet.total = total;
     fleet.matching = matching;
     fleet.states = states.list();
-    fleet.warning = warning.or_else(|| fields.warning());
+    let of_addresses = without_address.first().map(|(name, address)| {
+        let count = without_address.len();
+        format!("machines without their address, because another machine has reported it since: {count}, such as {name} with {address}")
+    });
+    fleet.warning = warning.or_else(|| fields.warning()).or(of_addresses);
     fleet.fields = fields.finish()?;
     fleet.conductors = conductors.list();
     fleet.groups = groups.list();

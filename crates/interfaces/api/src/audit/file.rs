@@ -98,12 +98,21 @@ fn hash_of(line: &Map<String, Value>) -> String {
     HEXLOWER.encode(&Sha256::digest(text.as_bytes()))
 }
 
-/// Verifies the files of an audit log, given oldest first. Returns the number of calls in them.
+/// The entries whose chain is unbroken. Entries before and after them can be missing.
+#[derive(Debug, Default)]
+pub struct Verified {
+    /// Their number.
+    pub entries: u64,
+    /// The times of the first and the last.
+    pub period: Option<(String, String)>,
+}
+
+/// Verifies the files of an audit log, given oldest first.
 ///
 /// # Errors
 /// The position where a line was changed, added or removed.
-pub fn check(files: &[PathBuf]) -> Result<u64, String> {
-    let (mut calls, mut last) = (0, None::<String>);
+pub fn check(files: &[PathBuf]) -> Result<Verified, String> {
+    let (mut verified, mut last) = (Verified::default(), None::<String>);
     for path in files {
         let failed = |error: io::Error| format!("{}: {error}", path.display());
         let lines = BufReader::new(File::open(path).map_err(failed)?).lines();
@@ -122,8 +131,11 @@ pub fn check(files: &[PathBuf]) -> Result<u64, String> {
                 ));
             }
             last = hash.as_ref().and_then(Value::as_str).map(str::to_owned);
-            calls += 1;
+            verified.entries += 1;
+            let at = line.get("at").and_then(Value::as_str).unwrap_or_default();
+            let first = verified.period.map_or_else(|| at.to_owned(), |(first, _)| first);
+            verified.period = Some((first, at.to_owned()));
         }
     }
-    Ok(calls)
+    Ok(verified)
 }

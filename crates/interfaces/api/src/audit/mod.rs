@@ -257,7 +257,9 @@ mod tests {
             r#"{"deploy": {"user_data": "password: s3cret"}}"#,
         )
         .await;
-        assert_eq!(check(std::slice::from_ref(&path)), Ok(3));
+        let verified = check(std::slice::from_ref(&path)).expect("unbroken");
+        assert_eq!(verified.entries, 3);
+        assert!(verified.period.is_some_and(|(first, last)| first.contains('T') && first <= last));
         let text = std::fs::read_to_string(&path).expect("text");
         assert!(
             !text.contains("s3cret") && text.contains("ipmi_password"),
@@ -296,7 +298,7 @@ mod tests {
             &format!("{}{}", "[".repeat(127), "]".repeat(127)),
         )
         .await;
-        assert_eq!(check(&[path]), Ok(2));
+        assert_eq!(check(&[path]).map(|verified| verified.entries), Ok(2));
         assert_eq!(std::fs::read(&old).expect("kept"), b"kept");
     }
 

@@ -18,8 +18,12 @@ use tokio::time::timeout;
 const ROLLOUT: &str = "n[1-3] state=active,deploy-failed image!=new";
 
 fn install(world: &World, node: NodeId, has_reported: bool) {
-    let started = has_reported.then(|| Started {
-        at: WallMs(1),
+    report(world, node, has_reported.then_some(WallMs(1)));
+}
+
+fn report(world: &World, node: NodeId, at: Option<WallMs>) {
+    let started = at.map(|at| Started {
+        at,
         address: [192, 0, 2, 1].into(),
     });
     let system = InstalledSystem {
@@ -205,4 +209,21 @@ async fn a_detached_erasure_goes_on_without_its_client() {
         .filter(|verb| *verb == Verb::Clean);
     assert_eq!(erasures.count(), 2, "{rollout}");
     assert_eq!(names(&world, "state=active").await, "");
+}
+
+#[tokio::test]
+async fn a_list_leaves_out_an_address_that_another_machine_has_reported_since() {
+    let (world, nodes) = fleet().await;
+    baton(&world, "edit n2 --set extra/address=192.0.2.1/24").await;
+    deploy(&world, "n[1-3]", json!({"image": "https://h/new"})).await;
+    for (at, node) in (1..).zip(&nodes[..3]) {
+        report(&world, *node, Some(WallMs(at)));
+    }
+    let inventory = baton(&world, "nodes n[1-3] --format ansible").await;
+    assert!(inventory.contains("n1 with 192.0.2.1"), "{inventory}");
+    assert_eq!(inventory.matches("ansible_host").count(), 2, "{inventory}");
+    let fleet = get(&admin(&world), "/admin/v1/fleet?select=n1,n2,n3").await;
+    let rows = fleet["name"].as_array().unwrap().iter().zip(fleet["address"].as_array().unwrap());
+    let without = rows.filter(|(_, address)| address.is_null()).map(|(name, _)| name.clone());
+    assert_eq!(Value::from_iter(without), json!(["n1"]));
 }

@@ -202,3 +202,28 @@ impl<'a> Site<'a> {
         Some(Finding::doubt(cause).with(other.label()))
     }
 }
+
+/// Returns the nodes whose reported address another machine has reported later. An address from
+/// DHCP can pass to another machine, and a static one cannot.
+#[must_use]
+pub fn outdated_reports(state: &ClusterState) -> HashSet<NodeId> {
+    let report = |node: &NodeRecord| node.deployed_system()?.started;
+    let mut latest = HashMap::new();
+    for started in state.nodes().filter_map(|node| report(node)) {
+        let at = latest.entry(started.address).or_insert(started.at);
+        *at = started.at.max(*at);
+    }
+    let is_outdated = |node: &&Arc<NodeRecord>| {
+        report(node).is_some_and(|own| own.at < latest[&own.address] && !is_static(node, own.address))
+    };
+    state.nodes().filter(is_outdated).map(|node| node.id).collect()
+}
+
+/// Whether the node has this address in its network, or in `extra` for a network file.
+fn is_static(node: &NodeRecord, address: IpAddr) -> bool {
+    let extra = nic::extra(node);
+    let texts = extra.as_object().into_iter().flat_map(|all| all.values());
+    let in_extra = texts.filter_map(|value| value.as_str()?.split('/').next()?.parse().ok());
+    let mut all = Network::addresses(node, None).into_iter().chain(in_extra);
+    all.any(|own: IpAddr| own == address)
+}
