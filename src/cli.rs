@@ -30,6 +30,9 @@ pub(crate) const EXIT_CONFIG: u8 = 78;
 /// the service manager to retry.
 pub(crate) const EXIT_STORE: u8 = 74;
 
+/// `EX_TEMPFAIL`: no machine is free for a claim.
+pub(crate) const EXIT_BUSY: u8 = 75;
+
 /// What `--version` prints after the program name. The feature level is the newest version of the
 /// cluster's data format that this binary knows.
 ///
@@ -238,6 +241,11 @@ pub(crate) fn exit_code(error: &anyhow::Error) -> u8 {
         EXIT_CONFIG
     } else if cluster.is_some_and(ClusterError::is_about_the_store) {
         EXIT_STORE
+    } else if error
+        .chain()
+        .any(|cause| cause.is::<baton_cli::NoFreeMachine>())
+    {
+        EXIT_BUSY
     } else {
         1
     }

@@ -3,7 +3,7 @@
 #[path = "../tests/contract/generated.rs"]
 mod generated;
 
-use crate::cli::{Cli, EXIT_CONFIG, EXIT_STORE};
+use crate::cli::{Cli, EXIT_BUSY, EXIT_CONFIG, EXIT_STORE};
 use clap::{Arg, Command, CommandFactory as _};
 
 const INTRODUCTION: &str = "\
@@ -21,13 +21,17 @@ Scripts can rely on commands, options, JSON and exit codes, but [not on other ou
 /// The command whose arguments many others share. The page describes these arguments once.
 const TYPICAL_COMMAND: &str = "adopt";
 
-const EXIT_CODES: [(u8, &str); 5] = [
+const EXIT_CODES: [(u8, &str); 6] = [
     (0, "The command succeeded."),
     (1, "The command failed."),
     (2, "The command line is invalid."),
     (
         EXIT_STORE,
         "The data directory cannot be opened. Another start may succeed.",
+    ),
+    (
+        EXIT_BUSY,
+        "`baton deploy --claim` has found no free machine.",
     ),
     (
         EXIT_CONFIG,

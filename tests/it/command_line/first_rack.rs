@@ -2,6 +2,7 @@
 
 #![expect(clippy::expect_used, clippy::unwrap_used, reason = "helpers of tests")]
 
+mod claims;
 mod delivery;
 mod kexec;
 mod mistakes;

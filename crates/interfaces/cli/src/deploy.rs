@@ -14,11 +14,12 @@ use baton_inventory::distribution::{self, Distribution, Program};
 use baton_inventory::user_data;
 use baton_model::text::{decode, decode_lossy};
 use clap_complete::engine::ArgValueCompleter;
+use serde_json::json;
 use std::fs::File;
 use std::io::{self, IsTerminal as _, Read as _};
 use std::path::{Path, PathBuf};
 
-const PATH: &str = "/admin/v1/bulk/deploy";
+pub(super) const PATH: &str = "/admin/v1/bulk/deploy";
 
 /// Maximum size of a file with SSH keys or user data: 40 RSA keys of 4096 bits, and half of what
 /// the admin endpoint accepts.
@@ -37,6 +38,10 @@ pub struct DeployArgs {
     /// Node names or patterns, such as `rack1-*` or `node[01-40]`, and filters, such as `rack=r12`.
     #[arg(required = true, value_name = "SELECTOR", add = ArgValueCompleter::new(names))]
     select: Vec<String>,
+    /// Take one `available` machine of the selection under this name, and deploy it. A second run
+    /// continues the claim. Exits with 75 if no machine is free.
+    #[arg(long, value_name = "NAME", value_parser = super::claim::name, conflicts_with = "detach")]
+    claim: Option<String>,
     /// URL of a whole-disk image: raw or qcow2, optionally compressed. You can also give the path
     /// of a file in the image directory of the conductor that receives the command.
     #[arg(long, value_name = "URL")]
@@ -71,7 +76,7 @@ pub struct DeployArgs {
     raid: bool,
     /// Wait up to this many minutes for each installed system to report its boot and its address. A
     /// machine that does not report counts as failed. `--wait` without a number waits 20 minutes,
-    /// which is also the default in a terminal, except for Talos and Windows.
+    /// which is also the default in a terminal and with `--claim`, except for Talos and Windows.
     #[arg(long, value_name = "MINUTES", num_args = 0..=1, require_equals = true)]
     #[arg(value_parser = baton_model::duration::counted_in::<u16>("m", 1..=u16::MAX.into()))]
     #[expect(clippy::option_option, reason = "how clap writes an optional value")]
@@ -248,7 +253,10 @@ impl AdminClient {
             _ if args.image.starts_with('/') => format!("file://{}", args.image),
             _ => args.image,
         };
-        let select = selector(&args.select, Impact::Erases)?;
+        let mut select = selector(&args.select, Impact::Erases)?;
+        if let Some(name) = &args.claim {
+            select = self.claim(name, &select, args.dry_run).await?;
+        }
         let overwrites = args.overwrite || args.keep_data;
         let query = wire::PreviewQuery {
             skip_unknown: false,
@@ -280,7 +288,9 @@ impl AdminClient {
         }
         let is_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
         let waits = args.wait.is_some()
-            || is_terminal && !args.no_wait && program.is_none_or(Program::reports_start);
+            || (is_terminal || args.claim.is_some())
+                && !args.no_wait
+                && program.is_none_or(Program::reports_start);
         if let Some(deploy) = preview.deploy.as_ref().filter(|_| has_machines) {
             if is_terminal || args.dry_run {
                 print(&table(&deploy.machines, preview.matching, args.raid));
@@ -364,7 +374,18 @@ impl AdminClient {
         if has_machines {
             print("downloading and verifying the image");
         }
-        let result = self.run_bulk(&path, &body(args.dry_run), out).await;
+        let of_summary = if args.claim.is_some() {
+            Output::text(print)
+        } else {
+            out
+        };
+        let result = self.run_bulk(&path, &body(args.dry_run), of_summary).await;
+        if let Some(name) = args.claim.as_ref().filter(|_| result.is_ok()) {
+            let node = self.claimed(&select).await?;
+            let node =
+                node.ok_or_else(|| ClientError::new(format!("the claim {name} has ended")))?;
+            out.result(&json!({"claim": name, "name": node.name, "address": node.address}));
+        }
         if args.dry_run {
             print("nothing was changed");
         } else if result.is_err() && (!overwrites || select.contains("image!=")) {

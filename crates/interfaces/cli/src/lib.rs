@@ -10,6 +10,7 @@ mod api;
 mod args;
 mod baseline;
 mod batch;
+mod claim;
 mod client;
 mod cloud;
 mod command;
@@ -43,6 +44,7 @@ mod support;
 mod users;
 
 pub use baseline::BaselineArgs;
+pub use claim::NoFreeMachine;
 pub use client::ClientError;
 pub use command::{FleetCommand, MembersCommand};
 pub use console::ConsoleArgs;

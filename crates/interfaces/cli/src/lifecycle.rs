@@ -93,7 +93,13 @@ pub enum LifecycleCommand {
   # Destroy the instance of one machine, and erase its disks.
   baton release r1-07 --erase")]
     #[command(alias = "undeploy")]
+    #[command(mut_arg("select", |arg| arg.required(false).required_unless_present("claim")))]
     Release {
+        /// Release only the machine of this claim of `baton deploy --claim`, and end the claim.
+        /// Exits with 0 if the claim is gone.
+        #[arg(long, value_name = "NAME", value_parser = super::claim::name)]
+        #[arg(conflicts_with_all = ["select", "erase"])]
+        claim: Option<String>,
         /// The machines.
         #[command(flatten)]
         machines: Selection,
@@ -253,6 +259,11 @@ impl LifecycleCommand {
             }
             Self::Release {
                 machines,
+                claim: Some(name),
+                ..
+            } => return Box::pin(machines.release_claim(&name, print, warn)).await,
+            Self::Release {
+                machines,
                 erase: false,
                 ..
             } => (machines, "release", "release", Always),
@@ -337,6 +348,35 @@ impl Selection {
             Some(file) => password_in(&file),
             None => ask_hidden(question).ok_or_else(missing),
         }
+    }
+
+    async fn release_claim(
+        mut self,
+        name: &str,
+        print: &dyn Fn(&str),
+        warn: &dyn Fn(&str),
+    ) -> Result<(), ClientError> {
+        let (operator, out) = (self.admin.operator()?, self.form.output(print));
+        let Some(claim) = operator.find_claim(name).await? else {
+            (out.print)(&format!("there is no claim {name}"));
+            return Ok(());
+        };
+        if !self.dry_run && operator.end_unused_claim(&claim).await? {
+            (out.print)(&format!("ended the claim {name}"));
+            return Ok(());
+        }
+        self.select = vec![claim.selector()];
+        let (action, what) = (("release", Impact::Erases), ("release", Asks::Always));
+        let body = wire::BulkRequest::new(String::new());
+        let Err(error) = self.run(action, what, body, print, warn).await else {
+            return Ok(());
+        };
+        // A cleaning that fails is the operator's problem, and not that of the job.
+        match operator.find_claim(name).await? {
+            Some(_) => return Err(error),
+            None => warn(&format!("the claim {name} has ended, but: {error}")),
+        }
+        Ok(())
     }
 
     async fn run(

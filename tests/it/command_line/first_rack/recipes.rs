@@ -203,10 +203,13 @@ fn each_recipe_works_as_it_is_written() {
     site.prints("baton edit sim-00000 --name r1-07 --set properties/root_device:='{\"name\": \"/dev/sdc\"}'", true, "");
     site.prints("baton edit sim-00001 --name r1-08", true, "");
 
+    let delivery = recipe("Accept a delivery");
+    let (inspection, comparison) = delivery.split_at(1);
+    site.follow(inspection);
     // Nobody has inspected the third machine of the delivery.
     site.prints("baton api nodes -f name=r1-09 -f driver=redfish", true, "");
     site.prints("baton rack set r1 r1-09", true, "");
-    site.follow(&recipe("Accept a delivery"));
+    site.follow(comparison);
     let (_, accepted) = site.run("baton nodes traits=CUSTOM_ACCEPTED");
     let is_accepted = ["r1-07", "r1-08", "r1-09"].map(|name| accepted.contains(name));
     assert_eq!(is_accepted, [true, true, false]);
@@ -327,7 +330,7 @@ fn each_recipe_works_as_it_is_written() {
     let sharing = recipe("Share a pool");
     let (job, release) = sharing.split_at(sharing.len() - 1);
     site.follow(job);
-    site.prints(&deploy("$NODE", "--overwrite"), true, "1 of 1");
+    site.prints(&deploy("claim=job-1", "--overwrite"), true, "1 of 1");
     site.prints("baton api allocations/job-1", true, "active");
     site.follow(release);
     site.prints("baton api allocations/job-1", false, "");
@@ -374,7 +377,10 @@ fn a_new_file_at_a_url_is_named_and_only_a_given_checksum_makes_it_a_failure() {
     // Checksums of two algorithms show nothing.
     for (options, is_noticed) in [(String::new(), true), (checksum("sha512sum"), false)] {
         let (has_succeeded, printed) = deploy(&options);
-        assert!(has_succeeded && printed.contains("already deployed"), "{options}");
+        assert!(
+            has_succeeded && printed.contains("already deployed"),
+            "{options}"
+        );
         assert_eq!(printed.contains("an earlier file"), is_noticed, "{options}");
     }
     let (has_succeeded, printed) = deploy(&checksum("sha256sum"));

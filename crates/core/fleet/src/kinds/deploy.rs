@@ -24,7 +24,7 @@ mod site;
 #[cfg(test)]
 mod tests;
 
-pub use allocation::{allocations, is_in_use};
+pub use allocation::{allocation_name, allocations, is_in_use};
 pub use preview::{preview, twins};
 pub use raid::{missing_part, names_controller};
 pub use site::{ConductorHosts, outdated_reports};

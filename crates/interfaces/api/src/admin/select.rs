@@ -19,6 +19,7 @@ use self::pattern::{HostRange, split_list};
 use super::error::AdminError;
 use super::trouble::{has_log_alarm, held_for, power_word};
 use baton_admin_types::{Impact, Selector};
+use baton_fleet::kinds::deploy::allocation_name;
 use baton_model::hardware::bmc_target;
 use baton_model::ids::WallMs;
 use baton_model::machine::Health;
@@ -138,6 +139,7 @@ enum FilterKey {
     Image,
     Owner,
     Lessee,
+    Claim,
     /// Compares the time that the node has been in its provision state with this duration.
     Age(Duration),
 }
@@ -160,6 +162,7 @@ impl FilterKey {
                 | Self::Driver
                 | Self::Owner
                 | Self::Lessee
+                | Self::Claim
         )
     }
 
@@ -206,6 +209,7 @@ impl FilterKey {
             Self::Error => node.last_error.as_deref().unwrap_or_default().to_owned(),
             Self::Owner => node.owner.as_deref().unwrap_or("none").to_owned(),
             Self::Lessee => node.lessee.as_deref().unwrap_or("none").to_owned(),
+            Self::Claim => allocation_name(state, node).unwrap_or_else(|| "none".to_owned()),
             // Ages are compared as durations, and the others have several values.
             Self::Age(_) | Self::Protection | Self::Find | Self::Image => String::new(),
         }
@@ -262,13 +266,14 @@ impl FilterKey {
             | Self::Image
             | Self::Owner
             | Self::Lessee
+            | Self::Claim
             | Self::Age(_) => Vec::new(),
         };
         all.into_iter().map(|one| one.replace(' ', "-")).collect()
     }
 }
 
-const KEYS: [(&str, FilterKey); 21] = [
+const KEYS: [(&str, FilterKey); 22] = [
     ("state", FilterKey::State),
     ("power", FilterKey::Power),
     ("fault", FilterKey::Fault),
@@ -290,6 +295,7 @@ const KEYS: [(&str, FilterKey); 21] = [
     ("image", FilterKey::Image),
     ("owner", FilterKey::Owner),
     ("lessee", FilterKey::Lessee),
+    ("claim", FilterKey::Claim),
 ];
 
 impl Matcher {
@@ -622,6 +628,8 @@ impl NodeFilter {
         // With an empty shell variable, `image!=` would select the finished machines too.
         if of == FilterKey::Image && wanted.iter().any(String::is_empty) {
             return Err("`image=` needs a file name, a URL, a checksum or `none`".to_owned());
+        } else if of == FilterKey::Claim && wanted.iter().any(String::is_empty) {
+            return Err("`claim=` needs a name or `none`".to_owned());
         }
         Ok(Self {
             of,

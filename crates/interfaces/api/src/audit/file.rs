@@ -133,7 +133,9 @@ pub fn check(files: &[PathBuf]) -> Result<Verified, String> {
             last = hash.as_ref().and_then(Value::as_str).map(str::to_owned);
             verified.entries += 1;
             let at = line.get("at").and_then(Value::as_str).unwrap_or_default();
-            let first = verified.period.map_or_else(|| at.to_owned(), |(first, _)| first);
+            let first = verified
+                .period
+                .map_or_else(|| at.to_owned(), |(first, _)| first);
             verified.period = Some((first, at.to_owned()));
         }
     }

@@ -259,7 +259,11 @@ mod tests {
         .await;
         let verified = check(std::slice::from_ref(&path)).expect("unbroken");
         assert_eq!(verified.entries, 3);
-        assert!(verified.period.is_some_and(|(first, last)| first.contains('T') && first <= last));
+        assert!(
+            verified
+                .period
+                .is_some_and(|(first, last)| first.contains('T') && first <= last)
+        );
         let text = std::fs::read_to_string(&path).expect("text");
         assert!(
             !text.contains("s3cret") && text.contains("ipmi_password"),

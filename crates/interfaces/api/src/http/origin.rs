@@ -90,7 +90,11 @@ mod tests {
                 };
                 assert_eq!(origin.is_accepted(&networks, || true), is_inside, "{peer}");
                 assert_eq!(origin.is_accepted(&networks, || false), is_inside, "{peer}");
-                assert_eq!(origin.is_accepted(&[], || true), is_deploy_listener, "{peer}");
+                assert_eq!(
+                    origin.is_accepted(&[], || true),
+                    is_deploy_listener,
+                    "{peer}"
+                );
                 assert!(origin.is_accepted(&[], || false), "{peer}");
             }
         }

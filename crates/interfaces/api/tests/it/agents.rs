@@ -121,7 +121,10 @@ async fn agents_can_call_the_port_of_the_api_until_a_project_has_a_user() {
     }
     let mut data = data;
     data["inventory"]["interfaces"][0]["mac_address"] = "52:54:00:00:00:02".into();
-    world.post("/v1/continue_inspection", data).await.expect(404);
+    world
+        .post("/v1/continue_inspection", data)
+        .await
+        .expect(404);
 }
 
 const MAC: &str = "52:54:00:00:00:01";

@@ -223,7 +223,13 @@ async fn a_list_leaves_out_an_address_that_another_machine_has_reported_since() 
     assert!(inventory.contains("n1 with 192.0.2.1"), "{inventory}");
     assert_eq!(inventory.matches("ansible_host").count(), 2, "{inventory}");
     let fleet = get(&admin(&world), "/admin/v1/fleet?select=n1,n2,n3").await;
-    let rows = fleet["name"].as_array().unwrap().iter().zip(fleet["address"].as_array().unwrap());
-    let without = rows.filter(|(_, address)| address.is_null()).map(|(name, _)| name.clone());
+    let rows = fleet["name"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .zip(fleet["address"].as_array().unwrap());
+    let without = rows
+        .filter(|(_, address)| address.is_null())
+        .map(|(name, _)| name.clone());
     assert_eq!(Value::from_iter(without), json!(["n1"]));
 }

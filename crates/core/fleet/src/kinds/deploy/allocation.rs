@@ -1,4 +1,5 @@
-//! Machines that an allocation has claimed. A deployment takes one that the operator names alone.
+//! Machines that an allocation has claimed. A deployment takes one that the operator names alone, or
+//! selects by its allocation.
 
 use crate::kinds::selector_names_only;
 use baton_model::node::provision::ProvisionState::{DeployFailed, Error};
@@ -31,7 +32,15 @@ pub(super) fn has_instance(node: &NodeRecord, wanted: &Deployment) -> bool {
 /// Whether a node has an instance, apart from the claim of an allocation if the selector names it.
 #[must_use]
 pub fn is_in_use(node: &NodeRecord, select: &str) -> bool {
-    has_system(node) || node.has_instance() && !selector_names_only(select, node)
+    has_system(node) || node.has_instance() && !means_allocation(select, node)
+}
+
+/// Whether a selector cannot have taken the machine of an allocation by mistake.
+fn means_allocation(select: &str, node: &NodeRecord) -> bool {
+    let filter = node
+        .allocation_uuid
+        .map(|id| format!("allocation_uuid={id}"));
+    selector_names_only(select, node) || filter.is_some_and(|filter| select.trim() == filter)
 }
 
 /// Whether a reinstallation has undeployed the node under its present allocation.
@@ -54,15 +63,21 @@ pub fn allocations(
     let taken = |node: &Arc<NodeRecord>| {
         let allocation = node.allocation_uuid?;
         let is_reinstalled = overwrites && (has_system(node) || is_between_images(state, node));
-        (is_reinstalled || selector_names_only(select, node)).then_some(allocation)
+        (is_reinstalled || means_allocation(select, node)).then_some(allocation)
     };
     nodes.iter().filter_map(taken).collect()
 }
 
 /// Names the allocation of a node, for a preview.
 pub(super) fn describe(state: &ClusterState, node: &NodeRecord) -> Option<String> {
+    let name = allocation_name(state, node)?;
+    Some(format!("it belongs to the allocation {name}; "))
+}
+
+/// Returns the name of a node's allocation, or else its UUID.
+#[must_use]
+pub fn allocation_name(state: &ClusterState, node: &NodeRecord) -> Option<String> {
     let id = node.allocation_uuid?;
     let name = state.objects().get(Kind::Allocation, id)?.name.as_deref();
-    let name = name.map_or_else(|| id.to_string(), str::to_owned);
-    Some(format!("it belongs to the allocation {name}; "))
+    Some(name.map_or_else(|| id.to_string(), str::to_owned))
 }

@@ -214,9 +214,14 @@ pub fn outdated_reports(state: &ClusterState) -> HashSet<NodeId> {
         *at = started.at.max(*at);
     }
     let is_outdated = |node: &&Arc<NodeRecord>| {
-        report(node).is_some_and(|own| own.at < latest[&own.address] && !is_static(node, own.address))
+        report(node)
+            .is_some_and(|own| own.at < latest[&own.address] && !is_static(node, own.address))
     };
-    state.nodes().filter(is_outdated).map(|node| node.id).collect()
+    state
+        .nodes()
+        .filter(is_outdated)
+        .map(|node| node.id)
+        .collect()
 }
 
 /// Whether the node has this address in its network, or in `extra` for a network file.
