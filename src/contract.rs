@@ -115,9 +115,18 @@ fn lines(command: &Command, path: &str) -> Vec<String> {
         let accepted = all.find(|line| is_accepted(line));
         accepted.unwrap_or_else(|| alone[0].clone())
     };
+    let shortest = complete(vec![lines[0].clone()]);
     let with_option = optional.iter().map(|way| {
-        let alone = with_values(way).map(|way| format!("{} {way}", lines[0]));
-        complete(alone.collect())
+        let after = |start: &str| {
+            complete(
+                with_values(way)
+                    .map(|way| format!("{start} {way}"))
+                    .collect(),
+            )
+        };
+        Some(after(&lines[0]))
+            .filter(|line| is_accepted(line))
+            .unwrap_or_else(|| after(&shortest))
     });
     let plain = lines.iter().map(|line| complete(vec![line.clone()]));
     plain.chain(with_option).collect()

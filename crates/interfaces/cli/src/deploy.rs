@@ -179,8 +179,6 @@ fn read_keys(path: &Path) -> Result<String, ClientError> {
     if text.contains("PRIVATE KEY") || text.contains("PuTTY-User-Key-File") {
         let text = format!("{name} is a private key; give the public one, usually {name}.pub");
         return Err(ClientError::new(text));
-    } else if text.trim().is_empty() {
-        return Err(ClientError::new(format!("{name} has no SSH key")));
     }
     Ok(text)
 }

@@ -126,7 +126,7 @@ fn an_inspection_leaves_states_power_and_running_systems_as_they_are() {
     site.succeeds(
         &site
             .shown("baton deploy")
-            .replace("rack=r1", "sim-0000[02]"),
+            .replace("rack=r1", "sim-00000,sim-00002"),
     );
     baton(&site, "release sim-00000");
     baton(&site, "power off sim-00000");
@@ -156,7 +156,7 @@ fn each_column_is_a_filter_and_each_filter_a_column() {
     let site = enrolled();
     site.succeeds(&site.shown("baton deploy").replace("rack=r1", "sim-00000"));
     let names = "name uuid state power maintenance retired conductor rack address bmc mac macs model serial cpus \
-                 memory-mb image resource-class error lessee disks fault health event locked held protection login route class driver";
+                 memory-mb image resource-class error lessee disks fault health event locked held protection login route class driver claim";
     for name in names.split_whitespace() {
         let line = format!("baton nodes sim-00000 --columns {name} --format json {CONFIG}");
         let output = site.shell(&line).output().unwrap();
@@ -164,6 +164,7 @@ fn each_column_is_a_filter_and_each_filter_a_column() {
         let value = rows[0].as_object().unwrap().values().next().unwrap();
         let first = value.as_array().map_or(Some(value), |all| all.first());
         let text = match first.unwrap_or(&Value::Null) {
+            Value::Null if name == "error" => String::new(),
             Value::Null => "none".to_owned(),
             Value::Bool(flag) => if *flag { "yes" } else { "no" }.to_owned(),
             Value::String(text) => text.replace(' ', "-"),

@@ -45,8 +45,13 @@ fn systems_start_by_kexec_on_a_site_with_the_option_although_the_conductor_is_ki
     site.conductor = None;
     site.start_conductor();
     let printed = site.succeeds(&deploy);
-    assert_eq!(printed.matches("started by kexec").count(), MACHINES);
     for number in 0..MACHINES {
+        let name = format!("sim-{number:05}");
+        assert!(
+            printed
+                .lines()
+                .any(|line| line.contains(&name) && line.contains("started by kexec"))
+        );
         let starts = starts(&site, number);
         assert_eq!(starts.last().unwrap(), "kexec", "{starts:?}");
         assert_eq!(site.machine(number, "/disk")["writes"], 1);
@@ -64,7 +69,7 @@ fn systems_start_by_kexec_on_a_site_with_the_option_although_the_conductor_is_ki
 #[test]
 #[ignore = "needs programs"]
 fn a_canary_boots_through_the_firmware() {
-    let mut site = Rehearsal::enroll("--ipmi 0 --redfish 3 --step-ms 50");
+    let mut site = Rehearsal::enroll("--ipmi 0 --redfish 3 --personality idrac --step-ms 50");
     allow_kexec(&mut site);
     site.succeeds(&format!(
         "{} --kexec --detach --canary",

@@ -526,7 +526,12 @@ fn an_inspection_of_a_fleet_restarts_no_system_and_frees_the_node_without_a_clea
         (PowerReading::Off, true, ProvisionState::Available),
         (PowerReading::On, false, ProvisionState::InspectFailed),
     ] {
-        let mut world = World::with_agent(|_| {});
+        let recorded = if power == PowerReading::On {
+            PowerState::On
+        } else {
+            PowerState::Off
+        };
+        let mut world = World::with_agent(|node| node.power_state = Some(recorded));
         world.bmc = Ok(power);
         let arguments = json!({SPARES_SYSTEM: true, ENDS_AVAILABLE: true, ENDS_OFF: true});
         let response = world.verb(Verb::Inspect, arguments);

@@ -61,6 +61,9 @@ pub(super) fn ssh_keys(texts: &[String]) -> Result<Vec<String>, String> {
             keys.push(line.to_owned());
         }
     }
+    if keys.is_empty() && !texts.is_empty() {
+        return Err("There is no SSH key in what you have given.".to_owned());
+    }
     Ok(keys)
 }
 
