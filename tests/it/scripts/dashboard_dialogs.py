@@ -209,6 +209,25 @@ def a_reinstallation_shows_its_mode_and_the_image_on_the_disk(page: Page) -> Non
     expect(rollout.locator("h2")).to_have_text("Rollout 2 finished1 of 2 done, 1 skipped")
 
 
+def a_deployment_takes_a_mirror_and_a_network_file_without_keys(page: Page) -> None:
+    network = "network:\n  ethernets:\n    eth0: {addresses: [203.0.113.7/24]}\n"
+    open_fleet(page, "sim-00003", 1)
+    press(page, "Deploy")
+    page.get_by_label("Network file").fill(network.replace("addresses", "address"))
+    page.get_by_label("software mirror").check()
+    expect(question(page)).to_contain_text(re.compile("`address`.*line 3"))
+    page.get_by_label("Network file").fill(network)
+    page.get_by_label("SSH keys").fill("")
+    expect(question(page)).to_contain_text(re.compile(r"a new mirror.*203\.0\.113\.7/24"))
+    page.get_by_label("User data").fill("#cloud-config\npassword: secret\n")
+    page.get_by_label("Image", exact=True).fill(f"file://{images}/mistyped.raw")
+    with page.expect_request(lambda request: request.method == "POST" and "/bulk/deploy?" in request.url) as sent:
+        press(page, "Erase and deploy")
+    deploy = (sent.value.post_data_json or {})["deploy"]
+    assert (deploy["mirror"], deploy["network"], deploy["ssh_keys"]) == (True, network, []), deploy
+    expect(page.locator(".panel")).to_contain_text("mistyped.raw")
+
+
 def an_edit_has_current_values_and_a_preview(page: Page) -> None:
     ask("/admin/v1/racks/assign", "POST", {"select": "sim-00000", "rack": None})
     before = ask("/v1/nodes/sim-00000")
@@ -342,6 +361,7 @@ with sync_playwright() as playwright:
         the_fleet_finds_the_end_of_a_mac_address_and_keeps_its_order,
         a_cancelled_shutdown_reports_its_result,
         a_reinstallation_shows_its_mode_and_the_image_on_the_disk,
+        a_deployment_takes_a_mirror_and_a_network_file_without_keys,
         an_edit_has_current_values_and_a_preview,
         a_headline_is_one_line,
         waiting_work_has_no_rescue_and_an_ageing_lock,

@@ -137,8 +137,8 @@ const form = async (plan, select) => {
   const usualFailures = () => (canary.checked && !obstacle ? 0 : FAILURES);
   const replaces = () => overwrite.checked || keepData.checked;
   const yes = () => (keepData.checked ? 'Reinstall' : YES);
+  const options = () => ({ keep_data: keepData.checked, mirror: mirror.checked, network: textOf(network) });
   const drawPlans = async () => {
-    const options = () => ({ keep_data: keepData.checked, mirror: mirror.checked, network: textOf(network) });
     const asked = options();
     const query = { select, limit: plan.names.length, ...asked };
     const isPlain = !Object.values(asked).some(Boolean);
@@ -220,7 +220,10 @@ const form = async (plan, select) => {
         keep_data: keepData.checked || undefined,
       };
       const limits = { at_once: Number(atOnce.value) || undefined, failures: Number(failures.value || usualFailures()) };
-      const lines = keys.value.trim().split(/\s*\n\s*/).filter(Boolean);
+      const lines = keys.value
+        .trim()
+        .split(/\s*\n\s*/)
+        .filter(Boolean);
       if (deploy.user_data && !(await acceptsUserData(deploy))) return;
       /** @type {Send} */
       const sendAndRemember = async (...request) => {
