@@ -210,3 +210,4 @@ nav:
           - docs/adr/0079-own-the-preparation-of-an-image.md
           - docs/adr/0080-erase-between-holders.md
           - docs/adr/0081-boot-early-and-stay-available.md
+          - docs/adr/0082-start-by-kexec-only-on-request.md

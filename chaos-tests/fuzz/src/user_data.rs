@@ -14,7 +14,7 @@ pub fn check(input: &[u8]) {
     let text = text(input);
     let content = |text: &str| text.replace(['\r', '\u{feff}'], "");
     assert_eq!(content(&user_data::normalized(&text)), content(&text));
-    for warning in user_data::warnings(&text) {
+    for warning in user_data::warnings(&text, None, true) {
         assert!(
             warning.len() < 1000 && !warning.contains(char::is_control),
             "{warning:?}"

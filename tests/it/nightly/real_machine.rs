@@ -728,7 +728,7 @@ fn a_system_runs_on_a_mirror_with_the_bond_and_the_vlan_of_a_network_file() {
         "lsblk -lsno TYPE $(findmnt -no SOURCE /); cat /proc/mdstat",
     );
     assert!(
-        disks.contains("raid1") && disks.matches("disk").count() == 2,
+        disks.lines().any(|kind| kind == "raid1") && disks.contains("[2/2] [UU]"),
         "{disks}"
     );
     rack.assert_bond_with_vlan();

@@ -100,7 +100,7 @@ fn steps(flow: Flow) -> AgentSteps {
         steps: STEPS.map(describe).into(),
         version: Json::EMPTY,
         port: None,
-        cards: Vec::new(),
+        network: baton_model::nic::cards::FromFile::default(),
         boot_mode: None,
         of_cleaning: (flow == Flow::Deploy).then(|| Box::new(steps(Flow::Clean))),
         remote_disks: None,

@@ -242,7 +242,8 @@ pub struct NodeGone {
 }
 
 impl Details {
-    /// Returns the static address. A tenant can write it, and SSH would take some texts for options.
+    /// Returns the static address. A tenant can write it, and SSH would take some texts for
+    /// options.
     #[must_use]
     pub fn static_ip(&self) -> Option<std::net::IpAddr> {
         let text = self.static_address["address"].as_str()?;

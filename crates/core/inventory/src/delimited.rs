@@ -169,3 +169,15 @@ fn write_line(text: &mut String, cells: &[impl AsRef<str>], logins: &[bool], num
     }
     text.push('\n');
 }
+
+/// Returns a value as one cell of a table.
+#[must_use]
+pub fn cell(value: &serde_json::Value) -> String {
+    use serde_json::Value;
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        Value::Array(items) => items.iter().map(cell).collect::<Vec<_>>().join(" "),
+        other => other.to_string(),
+    }
+}

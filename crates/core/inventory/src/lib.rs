@@ -26,7 +26,7 @@ mod tree;
 pub mod user_data;
 mod xlsx;
 
-pub use delimited::{write_csv, write_csv_with_numbers};
+pub use delimited::{cell, write_csv, write_csv_with_numbers};
 pub use entry::{exported_node_fields, exported_port_fields, is_setting, write_node, write_port};
 pub use list::{FILE_BYTES_MAX, FileError, Inventory, ROWS_MAX};
 pub use machine::{Bmc, Machine, NamedDisk, Place, Protocol, Row, StaticAddress};

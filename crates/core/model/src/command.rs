@@ -565,7 +565,7 @@ pub enum NodeChange {
     AddedDisk,
     /// Set how far a deployment with kexec has come.
     #[serde(serialize_with = "Since::<10>::variant")]
-    Kexec(Option<Box<crate::node::kexec::Kexec>>),
+    Kexec(Option<Box<crate::node::system::Kexec>>),
 }
 
 impl NodeChange {

@@ -226,8 +226,8 @@ features! {
         SparedHosts,
         /// A ramdisk can have baton's addition, and start the installed system by kexec.
         Kexec,
-        /// A deployment finds the cards of a network file and the disks of a mirror in its boot, and
-        /// a lessee is the author of its values in `extra`.
+        /// A deployment finds the cards of a network file and the disks of a mirror in its boot,
+        /// and a lessee is the author of its values in `extra`.
         RackDescriptions,
         /// An inspection can spare a running system, and make its node `available` again.
         FleetInspections,

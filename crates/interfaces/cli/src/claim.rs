@@ -103,7 +103,10 @@ impl AdminClient {
                 select,
                 limit: None,
             };
-            let names = self.bulk_preview(super::deploy::PATH, &query).await?.names;
+            let names = self
+                .bulk_preview("/admin/v1/bulk/deploy", &query)
+                .await?
+                .names;
             match names.first() {
                 None => continue,
                 Some(first) if is_dry_run => return Ok(first.to_string()),

@@ -19,7 +19,7 @@ use std::fs::File;
 use std::io::{self, IsTerminal as _, Read as _};
 use std::path::{Path, PathBuf};
 
-pub(super) const PATH: &str = "/admin/v1/bulk/deploy";
+const PATH: &str = "/admin/v1/bulk/deploy";
 
 /// Maximum size of a file with SSH keys or user data: 40 RSA keys of 4096 bits, and half of what
 /// the admin endpoint accepts.
@@ -40,7 +40,7 @@ pub struct DeployArgs {
     select: Vec<String>,
     /// Take one `available` machine of the selection under this name, and deploy it. A second run
     /// continues the claim. Exits with 75 if no machine is free.
-    #[arg(long, value_name = "NAME", value_parser = super::claim::name, conflicts_with = "detach")]
+    #[arg(long, value_name = "NAME", value_parser = super::claim::name, conflicts_with_all = ["detach", "canary"])]
     claim: Option<String>,
     /// URL of a whole-disk image: raw or qcow2, optionally compressed. You can also give the path
     /// of a file in the image directory of the conductor that receives the command.

@@ -8,6 +8,7 @@ use super::{AdminClient, ClientError, with_query};
 use crate::args::selector;
 use baton_admin_types as wire;
 use baton_admin_types::Impact;
+use baton_inventory::cell;
 use clap::ValueEnum;
 use clap::builder::{NonEmptyStringValueParser, PossibleValue, TypedValueParser};
 use clap_complete::engine::ArgValueCompleter;
@@ -233,15 +234,6 @@ impl TypedValueParser for ColumnParser {
 }
 
 type Row = (Node, wire::Details);
-
-fn cell(value: &Value) -> String {
-    match value {
-        Value::Null => String::new(),
-        Value::String(text) => text.clone(),
-        Value::Array(items) => items.iter().map(cell).collect::<Vec<_>>().join(" "),
-        other => other.to_string(),
-    }
-}
 
 /// Writes what `baton enroll` needs to create the same nodes.
 fn inventory_file(rows: &[Row]) -> String {

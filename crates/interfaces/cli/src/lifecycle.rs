@@ -98,7 +98,7 @@ pub enum LifecycleCommand {
         /// Release only the machine of this claim of `baton deploy --claim`, and end the claim.
         /// Exits with 0 if the claim is gone.
         #[arg(long, value_name = "NAME", value_parser = super::claim::name)]
-        #[arg(conflicts_with_all = ["select", "erase"])]
+        #[arg(conflicts_with_all = ["select", "erase", "detach"])]
         claim: Option<String>,
         /// The machines.
         #[command(flatten)]

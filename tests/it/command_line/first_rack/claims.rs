@@ -25,7 +25,9 @@ fn allocations(site: &Rehearsal) -> usize {
 }
 
 fn pool(machines: usize) -> Rehearsal {
-    let site = Rehearsal::enroll(&format!("--ipmi 0 --redfish {machines} --step-ms 100"));
+    let site = Rehearsal::enroll(&format!(
+        "--ipmi 0 --redfish {machines} --personality idrac --step-ms 100"
+    ));
     site.succeeds(&format!("baton release rack=r1 {CONFIG}"));
     site
 }

@@ -20,7 +20,8 @@ const NETWORK: &str = r#"network:
     storage: {id: 120, link: bond0, dhcp4: true}
 "#;
 
-/// Returns a rack whose machines have two small disks. Their rows have a serial number and an address.
+/// Returns a rack whose machines have two small disks. Their rows have a serial number and an
+/// address.
 fn enrolled() -> Rehearsal {
     let site = Rehearsal::enroll("--ipmi 2 --redfish 2 --personality ami --step-ms 100");
     let path = site.dir.path().join("machines.csv");
@@ -82,6 +83,24 @@ fn three_commands_give_each_machine_a_mirror_and_a_bond_although_the_conductor_i
         let address = format!("203.0.113.{}", number + 1);
         assert_eq!(data["networks"][0]["ip_address"], address, "{data}");
     }
+
+    // The system keeps what the file has given it.
+    baton(&site, "edit sim-00000 --set extra/address=203.0.113.9/24");
+    baton(&site, "edit sim-00001 --set extra/address=203.0.113.1/24");
+    assert_eq!(
+        site.succeeds(&deploy)
+            .matches("keeps its addresses")
+            .count(),
+        2
+    );
+    let one = |options: &str| {
+        site.succeeds(&format!(
+            "{} --dry-run {options}",
+            site.shown("baton deploy").replace("rack=r1", "sim-00001")
+        ))
+    };
+    assert!(one("--keep-data").contains("only with --network"));
+    assert!(one("--keep-data --network rack.yaml").contains("another node has its static address"));
 
     // Another file is another deployment, which replaces the mirror.
     let other = NETWORK.replace("120", "121");
@@ -165,6 +184,7 @@ fn each_column_is_a_filter_and_each_filter_a_column() {
         let first = value.as_array().map_or(Some(value), |all| all.first());
         let text = match first.unwrap_or(&Value::Null) {
             Value::Null if name == "error" => String::new(),
+            Value::Null if name == "health" => "unknown".to_owned(),
             Value::Null => "none".to_owned(),
             Value::Bool(flag) => if *flag { "yes" } else { "no" }.to_owned(),
             Value::String(text) => text.replace(' ', "-"),
@@ -176,4 +196,21 @@ fn each_column_is_a_filter_and_each_filter_a_column() {
         let listed = String::from_utf8_lossy(&output.stdout);
         assert!(listed.contains("sim-00000"), "{name}={text}: {output:?}");
     }
+}
+
+#[test]
+#[ignore = "needs programs"]
+fn a_second_enrollment_finds_swapped_serial_numbers_and_an_export_changes_nothing() {
+    let site = enrolled();
+    baton(
+        &site,
+        r#"edit rack=r1 --set extra/n:=7 --set 'extra/l:=["a b", "c"]' --set 'extra/o:={"a": 1}'"#,
+    );
+    site.succeeds(&format!("baton nodes --format csv --columns name,bmc,serial,extra/n,extra/l,extra/o {CONFIG} > export.csv"));
+    assert!(baton(&site, "enroll export.csv").contains("4 unchanged"));
+
+    site.succeeds("sed -i 's/SIM0000002/other/; s/SIM0000003/SIM0000002/' machines.csv");
+    let (has_succeeded, printed) = site.run(&site.shown("baton enroll"));
+    assert!(!has_succeeded && printed.contains("which is that of line 5"));
+    assert!(printed.contains("the row has SIM0000002"));
 }

@@ -350,7 +350,7 @@ fn each_recipe_works_as_it_is_written() {
 
 #[test]
 #[ignore = "needs programs"]
-fn a_new_file_at_a_url_is_named_and_only_a_given_checksum_makes_it_a_failure() {
+fn only_a_checksum_that_is_given_tells_two_local_files_apart() {
     let site = Rehearsal::enroll("--ipmi 0 --redfish 1 --step-ms 50 --power-ms 50");
     let file = "site/images/latest.raw";
     let publish = |end: &str| {
@@ -374,14 +374,12 @@ fn a_new_file_at_a_url_is_named_and_only_a_given_checksum_makes_it_a_failure() {
             .contains("already deployed")
     );
     publish("new");
-    // Checksums of two algorithms show nothing.
-    for (options, is_noticed) in [(String::new(), true), (checksum("sha512sum"), false)] {
+    for options in [String::new(), checksum("sha512sum")] {
         let (has_succeeded, printed) = deploy(&options);
         assert!(
             has_succeeded && printed.contains("already deployed"),
             "{options}"
         );
-        assert_eq!(printed.contains("an earlier file"), is_noticed, "{options}");
     }
     let (has_succeeded, printed) = deploy(&checksum("sha256sum"));
     assert!(!has_succeeded && printed.contains("--overwrite"));

@@ -172,7 +172,7 @@ impl CommandReport {
             steps,
             version,
             port: None,
-            cards: Vec::new(),
+            network: baton_model::nic::cards::FromFile::default(),
             boot_mode: None,
             of_cleaning: None,
             remote_disks: None,

@@ -43,7 +43,7 @@ impl Inner {
         let Some(found) = found else {
             return DiskInventory::default();
         };
-        let mut inventory = found.disks();
+        let mut inventory = found.disk_inventory();
         let may_pass_disk =
             node.holders().handover.is_some() || !node.holders().unerased.is_empty();
         if inventory.has_array() || may_pass_disk {

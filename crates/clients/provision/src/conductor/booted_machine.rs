@@ -39,7 +39,7 @@ impl Inner {
         }
         let others: Vec<Arc<NodeRecord>> = {
             let state = self.records.state.copy();
-            let disks = found.disks();
+            let disks = found.disk_inventory();
             let with_address = addresses
                 .iter()
                 .flat_map(|ip| state.with_bmc_host(&ip.to_string()));

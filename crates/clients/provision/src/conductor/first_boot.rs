@@ -32,7 +32,9 @@ pub(super) fn complete(drive: &mut Value, node: NodeId, system: &InstalledSystem
         "network_data"
     };
     match (&system.port, placeholder.as_str()) {
-        _ if !system.cards.is_empty() => cards::insert(&mut drive[network_key], &system.cards),
+        _ if !system.network.cards.is_empty() => {
+            cards::insert(&mut drive[network_key], &system.network.cards)
+        }
         (Some(port), Some(mac)) => replace(&mut drive[network_key], mac, &port.mac),
         // Without a profile, images with Ignition use DHCP on all ports.
         (Some(port), None) if drive[network_key].is_null() => drive[network_key] = dhcp(port),
@@ -92,7 +94,7 @@ mod tests {
             has_ipv6: !has_ipv4,
         };
         let system = InstalledSystem {
-            cards: Vec::new(),
+            network: baton_model::nic::cards::FromFile::default(),
             token: "7".repeat(32).into(),
             port: Some(port),
             started: None,

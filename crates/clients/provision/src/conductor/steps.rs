@@ -202,7 +202,7 @@ impl Inner {
         let boot_mode = found.as_ref().and_then(|found| found.boot_mode);
         let found = found.filter(|_| !matches!(wanted, Wanted::Nothing));
         let hardware = found.map_or(Value::Null, |found| found.document.to_map().into());
-        let cards = wanted.cards(node, flow, &hardware)?;
+        let network = wanted.file_network(node, flow, &hardware)?;
         let port = needs_port
             .then(|| nic::for_system(&self.records.state.copy(), node, &hardware, &agent.url));
         let port = port.flatten().map(Box::new);
@@ -214,7 +214,7 @@ impl Inner {
         let steps = self.offers(node, &agent, flow).await?;
         let steps = steps.map(|steps| AgentSteps {
             port,
-            cards,
+            network,
             boot_mode,
             inventory,
             of_cleaning,

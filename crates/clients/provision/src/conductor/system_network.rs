@@ -2,19 +2,20 @@
 
 use baton_model::disks::keys::NextImage;
 use baton_model::machine::{Flow, ProvisionError};
-use baton_model::nic::cards::{self, Card, CardMatch};
+use baton_model::nic::cards::{self, CardMatch, FromFile};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::system::{CARDS, MARKER, PLACEHOLDER};
 use serde::Deserialize as _;
 use serde_json::Value;
+use std::net::IpAddr;
 
 /// What the conductor has to find in the inventory of this boot.
 pub(super) enum Wanted {
     Nothing,
     /// One port, by baton's rules.
     Port,
-    /// The cards of a network file.
-    Cards(Vec<CardMatch>),
+    /// The cards of a network file, with the static addresses of the system.
+    Cards(Vec<CardMatch>, Vec<IpAddr>),
 }
 
 impl Wanted {
@@ -24,7 +25,7 @@ impl Wanted {
                 let next = NextImage::take_from(&mut node.driver_internal_info.to_map());
                 next.map(|next| next.cards)
                     .filter(|cards| !cards.is_empty())
-                    .map(Self::Cards)
+                    .map(|cards| Self::Cards(cards, Vec::new()))
             }
             // If the drive is damaged, the step that writes it fails.
             Flow::Deploy if node.system.is_none() && node.has_marked_drive() => node
@@ -40,7 +41,15 @@ impl Wanted {
     fn of_drive(drive: &Value) -> Self {
         let marker = &drive["meta_data"][MARKER];
         match Vec::deserialize(&marker[CARDS]) {
-            Ok(cards) => Self::Cards(cards),
+            Ok(cards) => {
+                let networks = drive["network_data"]["networks"]
+                    .as_array()
+                    .into_iter()
+                    .flatten();
+                let addresses =
+                    networks.filter_map(|one| IpAddr::deserialize(&one["ip_address"]).ok());
+                Self::Cards(cards, addresses.collect())
+            }
             // The operator's `network_data` names its ports itself.
             Err(_) if drive["network_data"].is_null() || !marker[PLACEHOLDER].is_null() => {
                 Self::Port
@@ -49,19 +58,24 @@ impl Wanted {
         }
     }
 
-    /// Returns the cards of a network file. A missing one stops the flow before its first step.
-    pub(super) fn cards(
+    /// Returns what the system gets from a network file. A missing card stops the flow before its
+    /// first step.
+    pub(super) fn file_network(
         &self,
         node: &NodeRecord,
         flow: Flow,
         inventory: &Value,
-    ) -> Result<Vec<Card>, ProvisionError> {
-        let Self::Cards(wanted) = self else {
-            return Ok(Vec::new());
+    ) -> Result<FromFile, ProvisionError> {
+        let Self::Cards(wanted, addresses) = self else {
+            return Ok(FromFile::default());
         };
-        cards::find(wanted, inventory).map_err(|cause| match flow {
+        let cards = cards::find(wanted, inventory).map_err(|cause| match flow {
             Flow::Clean => ProvisionError::permanent(NextImage::stop_message(node, &cause)),
             Flow::Deploy | Flow::Service => ProvisionError::permanent(cause),
+        })?;
+        Ok(FromFile {
+            cards,
+            addresses: addresses.clone(),
         })
     }
 }

@@ -22,7 +22,7 @@ use baton_model::machine::{
 use baton_model::node::boot::unsupported;
 use baton_model::node::edit::{NodeEdit, Refused};
 use baton_model::node::imported::LACKS_DRIVE;
-use baton_model::node::kexec::{self, Kexec};
+use baton_model::node::kexec;
 use baton_model::node::power::{PowerCause, PowerState};
 use baton_model::node::protection::ProtectionKind;
 use baton_model::node::provision::Verb;
@@ -30,6 +30,7 @@ use baton_model::node::ramdisk::{self, Ramdisk};
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{Progress, forget_ramdisk, is_manual, name};
 use baton_model::node::system::InstalledSystem;
+use baton_model::node::system::Kexec;
 use baton_model::node::verdict::{self, Initiator, Verdict, decide};
 use baton_model::object::Kind;
 use std::time::Duration;
@@ -311,7 +312,7 @@ impl FlowWork {
                 token: baton_model::node::ramdisk::secret(&view.context.randomness[..2]).into(),
                 port: found.port.as_deref().cloned(),
                 started: None,
-                cards: found.cards.clone(),
+                network: found.network.clone(),
             };
             changes.push(NodeChange::Edit(NodeEdit::System(Some(Box::new(system)))));
         }

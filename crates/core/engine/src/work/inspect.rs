@@ -34,7 +34,8 @@ const MAY_RUN_SYSTEM: &str = "the machine is on, and no deploy agent has called 
 
 #[derive(Debug)]
 pub(super) struct Inspect {
-    /// Those of [`STORED`] that the request has; `None` if the work is resumed from the node record.
+    /// Those of [`STORED`] that the request has; `None` if the work is resumed from the node
+    /// record.
     arguments: Option<Vec<&'static str>>,
 }
 
@@ -230,7 +231,7 @@ fn inspected(view: NodeView<'_>, found: &Inventory) -> Next {
         changes.push(NodeChange::PortEdits(findings.port_edits));
     }
     if node.interfaces.inspect == InspectInterface::Agent {
-        let disks = found.disks();
+        let disks = found.disk_inventory();
         let mut noted = view.node.clone();
         let level = view.context.level;
         changes.extend(super::steps::handover::note_local_disks(

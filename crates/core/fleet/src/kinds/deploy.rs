@@ -46,11 +46,12 @@ use baton_model::ids::NodeId;
 use baton_model::image_facts::ImageFacts;
 use baton_model::json::Json;
 use baton_model::nic;
-use baton_model::node::kexec::{self, Kexec};
+use baton_model::node::kexec;
 use baton_model::node::power::PowerState;
 use baton_model::node::provision::{ProvisionState as State, Verb};
 use baton_model::node::ramdisk::boots_iso;
 use baton_model::node::record::NodeRecord;
+use baton_model::node::system::Kexec;
 use baton_model::node::verdict::Action;
 use baton_model::rollout::DeployStage::{
     self, Booting, Busy, Cleaning, Deploying, Inspecting, Prepared, Undeploying, Verifying,
@@ -118,7 +119,7 @@ pub fn parse(request: &DeployRequest) -> Result<Deployment, String> {
                 .to_owned(),
         );
     } else if request.network.is_some() && tool == FirstBoot::Ignition {
-        return Err("Ignition reads no network file. Give the nodes a static address, or put the network into the user data.".to_owned());
+        return Err("Ignition reads no network file. Give the nodes a static address, or put the network into the user data. If the image has cloud-init, give `--first-boot cloud-init`.".to_owned());
     }
     let ssh_keys = first_boot::ssh_keys(&request.ssh_keys)?;
     if ssh_keys.is_empty() && request.user_data.is_none() {
@@ -272,6 +273,12 @@ impl Kind for Deploy {
                     "; it runs an earlier file of this URL ({own:.12}), and other machines get the present one ({verified:.12}); \
                      --overwrite or --keep-data installs that"
                 );
+            }
+            let file = self.wanted.network.as_deref();
+            let is_current =
+                |file| network::Network::addresses(node, Some(file)) == site::file_addresses(node);
+            if !file.is_none_or(is_current) {
+                text += "; it keeps its addresses, although its `extra` has changed; --overwrite or --keep-data applies that";
             }
             return Ok(Step::Report(text, stage));
         } else if is_awaited {

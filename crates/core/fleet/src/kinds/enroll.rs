@@ -35,7 +35,6 @@ use baton_model::node::provision::ProvisionState::{Enroll, InspectFailed};
 use baton_model::node::provision::Verb;
 use baton_model::node::ramdisk::ENDS_OFF;
 use baton_model::node::record::NodeRecord;
-use baton_model::stored_inventory::inventory_member;
 use login::{AUTH_TYPE, Found};
 use matching::is_verified;
 use plan::{Inspection, Node, Plan, can_be_inspected, is_enrolling, is_switching_off, refusal};
@@ -106,14 +105,8 @@ impl Planner {
             self.check_hardware(&runner, node, &wanted).await?;
         }
         self.inspect(&runner, node, boots).await?;
-        if entry.serials.are_in_file() {
-            let vendor = inventory_member(&self.state.copy(), node, "system_vendor");
-            let found = vendor["serial_number"].as_str().unwrap_or_default();
-            entry
-                .serials
-                .compare(found)?
-                .inspect(|warning| runner.report(warning));
-        }
+        let warning = entry.serials.compare_inspected(&self.state.copy(), node)?;
+        warning.inspect(|warning| runner.report(&format!("warning: {warning}")));
         Ok(())
     }
 

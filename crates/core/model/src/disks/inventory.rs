@@ -227,14 +227,6 @@ pub struct DiskInventory {
     pub(super) machine_serial: Box<str>,
 }
 
-impl crate::machine::Inventory {
-    /// Returns the disks of an agent's inventory.
-    #[must_use]
-    pub fn disks(&self) -> DiskInventory {
-        DiskInventory::of(&self.document.to_map().into())
-    }
-}
-
 impl DiskInventory {
     /// Reads the disks of a whole inventory.
     #[must_use]

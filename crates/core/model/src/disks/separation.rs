@@ -142,8 +142,8 @@ impl MachineDisks<'_> {
             || self.inventory.disks().any(is_open) && !self.can_erase(unerased)
     }
 
-    /// Returns a disk that was added while the machine had no holder, and so can have anybody's data.
-    /// One that is added to a machine in use is its holder's.
+    /// Returns a disk that was added while the machine had no holder, and so can have anybody's
+    /// data. One that is added to a machine in use is its holder's.
     #[must_use]
     pub fn added_disk(&self) -> Option<Disk> {
         let known = self.node.known_disks();

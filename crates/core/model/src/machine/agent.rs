@@ -89,9 +89,9 @@ pub struct AgentSteps {
     /// The network port for a system that `baton deploy` installs. It stays on this conductor.
     #[serde(skip)]
     pub port: Option<Box<SystemPort>>,
-    /// The cards of that system's network file. They stay on this conductor.
+    /// What that system gets from a network file. It stays on this conductor.
     #[serde(skip)]
-    pub cards: Vec<crate::nic::cards::Card>,
+    pub network: crate::nic::cards::FromFile,
     /// The mode in which the ramdisk has booted. It stays on this conductor.
     #[serde(skip)]
     pub boot_mode: Option<super::BootMode>,

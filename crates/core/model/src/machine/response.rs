@@ -287,3 +287,10 @@ pub struct Inventory {
     /// The complete inventory, as the API shows it.
     pub document: Json,
 }
+impl Inventory {
+    /// Returns the disks of an agent's inventory.
+    #[must_use]
+    pub fn disk_inventory(&self) -> crate::disks::DiskInventory {
+        crate::disks::DiskInventory::of(&self.document.to_map().into())
+    }
+}

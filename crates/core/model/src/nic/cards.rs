@@ -8,6 +8,7 @@ use glob::Pattern;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::fmt;
+use std::net::IpAddr;
 
 /// The most cards of one machine, and the most entries for them. A GPU server has about twenty.
 pub const CARDS_MAX: usize = 64;
@@ -39,6 +40,15 @@ pub struct Card {
     pub name: Box<str>,
     /// In lower case.
     pub mac: Box<str>,
+}
+
+/// What a network file gives one system.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FromFile {
+    /// As the agent has found them. Empty if the system has no network file.
+    pub cards: Vec<Card>,
+    /// Its static addresses.
+    pub addresses: Vec<IpAddr>,
 }
 
 /// An Ethernet card of an inventory.

@@ -4,23 +4,10 @@ use crate::disks::Holder;
 use crate::hardware::Provided;
 use crate::node::boot::wants_secure_boot;
 use crate::node::record::NodeRecord;
-use serde::{Deserialize, Serialize};
+use crate::node::system::Kexec;
 
 /// The argument of a provision request that asks for kexec. Ironic's API does not accept it.
 pub const ARGUMENT: &str = "baton_kexec";
-
-/// How far a deployment with kexec has come. Stored in the log: append variants only.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Kexec {
-    /// The agent was not told to jump.
-    Wanted,
-    /// The kernel is loaded, and the agent may have been told to jump.
-    Jumping,
-    /// The agent has jumped, or is silent. The system's boot loader has not run.
-    Started,
-    /// The system boots through the firmware, for this reason.
-    Refused(Box<str>),
-}
 
 /// Returns why the system of a node has to boot through the firmware, as far as that is known
 /// before its deployment.

@@ -275,7 +275,7 @@ pub struct NodeRecord {
     pub disks: Option<Arc<crate::disks::DiskRecord>>,
     /// Set if the last deployment has asked for kexec.
     #[serde(default, with = "Since::<10>")]
-    pub kexec: Option<Box<super::kexec::Kexec>>,
+    pub kexec: Option<Box<super::system::Kexec>>,
 
     /// `name`
     pub name: Option<Box<str>>,

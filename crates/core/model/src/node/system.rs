@@ -22,6 +22,19 @@ pub const CARDS: &str = "cards";
 /// The start of the path at which a system reports: `/started/NODE/TOKEN`.
 pub const REPORT_PATH: &str = "/started/";
 
+/// How far a deployment with kexec has come. Stored in the log: append variants only.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Kexec {
+    /// The agent was not told to jump.
+    Wanted,
+    /// The kernel is loaded, and the agent may have been told to jump.
+    Jumping,
+    /// The agent has jumped, or is silent. The system's boot loader has not run.
+    Started,
+    /// The system boots through the firmware, for this reason.
+    Refused(Box<str>),
+}
+
 /// The report of a system.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Started {
@@ -40,9 +53,9 @@ pub struct InstalledSystem {
     pub port: Option<SystemPort>,
     /// `None` until the system reports.
     pub started: Option<Started>,
-    /// The cards of its network file, as the agent has found them.
+    /// What it has got from a network file.
     #[serde(default, with = "crate::level::Since::<10>")]
-    pub cards: Vec<crate::nic::cards::Card>,
+    pub network: crate::nic::cards::FromFile,
 }
 
 impl fmt::Debug for InstalledSystem {

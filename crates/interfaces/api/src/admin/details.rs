@@ -11,7 +11,6 @@ use crate::http::ident::parse_uuid;
 use crate::http::out::time;
 use axum::extract::{Query, State};
 use baton_admin_types as wire;
-use baton_inventory::distribution;
 use baton_model::driver::BmcTarget;
 use baton_model::driver::redfish::SERVICE_ROOT;
 use baton_model::hardware::bmc_target;
@@ -136,12 +135,6 @@ pub(super) fn image_source(info: &Value) -> Option<&str> {
     info["image_source"]
         .as_str()
         .or_else(|| info["boot_iso"].as_str())
-}
-
-/// Whether the node's image probably runs the script that reports a start.
-pub(super) fn can_report_start(node: &NodeRecord) -> bool {
-    let installed = Value::Object(node.installed_image());
-    image_source(&installed).is_none_or(|url| distribution::program(url).reports_start())
 }
 
 /// Returns the disks of the inventory, or else those that the deploy agent has listed.

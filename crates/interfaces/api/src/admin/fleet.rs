@@ -186,7 +186,7 @@ fn columns(
                 fleet.protected.push(fleet.name.len());
             }
             let started = node.deployed_system().map(|system| system.started);
-            if started == Some(None) && super::details::can_report_start(node) {
+            if started == Some(None) && super::trouble::can_report_start(node) {
                 fleet.silent.push(fleet.name.len());
             }
             let mut address = started.flatten().map(|started| started.address.to_string());

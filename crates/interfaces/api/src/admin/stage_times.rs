@@ -268,7 +268,7 @@ mod tests {
         let step = serde_json::json!({"interface": "deploy", "step": "write_image"});
         node.deploy_step = Json::from_map(step.as_object().unwrap());
         node.system = Some(Box::new(InstalledSystem {
-            cards: Vec::new(),
+            network: baton_model::nic::cards::FromFile::default(),
             token: "".into(),
             port: None,
             started: None,

@@ -92,6 +92,13 @@ pub(super) struct Finding<'a> {
     pub(super) error: Option<&'a str>,
 }
 
+/// Whether the node's image probably runs the script that reports a start.
+pub(super) fn can_report_start(node: &NodeRecord) -> bool {
+    let installed = node.installed_image();
+    let url = installed.get("image_source").and_then(|url| url.as_str());
+    url.is_none_or(|url| baton_inventory::distribution::program(url).reports_start())
+}
+
 /// Returns all problems of a node.
 pub(super) fn findings<'a>(
     state: &'a ClusterState,
@@ -166,7 +173,7 @@ pub(super) fn findings<'a>(
             == (ProvisionState::Active, Some(PowerState::On))
         && !node.maintenance
         && SILENT_SYSTEM_MINUTES.contains(&(now.0.saturating_sub(since.0) / 60_000))
-        && super::details::can_report_start(node)
+        && can_report_start(node)
     {
         add(NodeProblem::SilentSystem, Some(since), None);
     }

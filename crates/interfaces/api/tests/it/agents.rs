@@ -109,8 +109,12 @@ async fn agents_can_call_the_port_of_the_api_until_a_project_has_a_user() {
     let made = made.expect(201).json();
     let id = made["uuid"].as_str().expect("a text");
     let boot = r#"{"agent_secret_token": "of-the-agent", "agent_boot": {}}"#;
-    for (options, is_open) in [("staff", true), ("pat --project red", false)] {
-        baton(&world, &format!("user add {options} --role admin")).await;
+    for (options, is_open) in [
+        ("--role reader", true),
+        ("--role admin --project red --replace", false),
+    ] {
+        let token = baton(&world, &format!("user add pat {options}")).await;
+        assert!(token.starts_with("baton_"), "{token}");
         let boot = NodeChange::InternalInfo(Json::parse(boot).expect("an object"));
         world
             .cluster

@@ -27,7 +27,7 @@ fn report(world: &World, node: NodeId, at: Option<WallMs>) {
         address: [192, 0, 2, 1].into(),
     });
     let system = InstalledSystem {
-        cards: Vec::new(),
+        network: baton_model::nic::cards::FromFile::default(),
         token: "token".into(),
         port: None,
         started,
@@ -214,7 +214,11 @@ async fn a_detached_erasure_goes_on_without_its_client() {
 #[tokio::test]
 async fn a_list_leaves_out_an_address_that_another_machine_has_reported_since() {
     let (world, nodes) = fleet().await;
-    baton(&world, "edit n2 --set extra/address=192.0.2.1/24").await;
+    baton(
+        &world,
+        "edit n2 --set extra/static_address:={\"address\":\"192.0.2.1/24\"}",
+    )
+    .await;
     deploy(&world, "n[1-3]", json!({"image": "https://h/new"})).await;
     for (at, node) in (1..).zip(&nodes[..3]) {
         report(&world, *node, Some(WallMs(at)));
@@ -232,4 +236,32 @@ async fn a_list_leaves_out_an_address_that_another_machine_has_reported_since() 
         .filter(|(_, address)| address.is_null())
         .map(|(name, _)| name.clone());
     assert_eq!(Value::from_iter(without), json!(["n1"]));
+}
+
+#[tokio::test]
+async fn a_finished_machine_with_an_earlier_file_of_the_url_is_named_and_left_alone() {
+    let (world, _) = fleet().await;
+    let body = json!({"select": "n1", "deploy": {"image": "https://h/latest", "ssh_keys": [KEY]}});
+    // The fake image has the checksum `abab...`.
+    for (digits, is_earlier) in [
+        ("ab".repeat(32), false),
+        ("cd".repeat(32), true),
+        ("cd".repeat(64), false),
+    ] {
+        post(&world, "deploy", None, body.clone()).await;
+        baton(
+            &world,
+            &format!("edit n1 --set instance_info/image_checksum={digits}"),
+        )
+        .await;
+        let node = world.cluster.state.read().node_by_name("n1").unwrap().id;
+        let rebuilt =
+            [Verb::Rebuild, Verb::Done].map(|verb| NodeChange::Provision { verb, target: None });
+        world.cluster.act(node, rebuilt.into());
+        verbs(&world);
+        let (_, lines) = post(&world, "deploy", None, body.clone()).await;
+        assert!(lines.contains("already deployed"), "{lines}");
+        assert_eq!(lines.contains("an earlier file"), is_earlier, "{lines}");
+        assert_eq!(verbs(&world), []);
+    }
 }

@@ -101,7 +101,7 @@ impl Agent {
         ];
         AgentSteps {
             port: None,
-            cards: Vec::new(),
+            network: baton_model::nic::cards::FromFile::default(),
             boot_mode: None,
             of_cleaning: (flow == Flow::Deploy).then(|| Box::new(self.list(Flow::Clean))),
             remote_disks: Some(Box::new(self.remote_disks())),

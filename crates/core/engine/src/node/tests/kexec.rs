@@ -2,8 +2,9 @@
 
 use super::deployment::object;
 use super::*;
-use baton_model::node::kexec::{ARGUMENT, Kexec};
+use baton_model::node::kexec::ARGUMENT;
 use baton_model::node::ramdisk::Ramdisk;
+use baton_model::node::system::Kexec;
 use serde_json::json;
 
 /// Returns a free machine of a site with `[deploy] kexec`.

@@ -1,5 +1,5 @@
-//! Machines that an allocation has claimed. A deployment takes one that the operator names alone, or
-//! selects by its allocation.
+//! Machines that an allocation has claimed. A deployment takes one that the operator names alone,
+//! or selects by its allocation.
 
 use crate::kinds::selector_names_only;
 use baton_model::node::provision::ProvisionState::{DeployFailed, Error};

@@ -34,6 +34,9 @@ pub(super) fn preview(
         _ if wanted_mode(node) == BootMode::Bios => Some(Finding::certain(
             "--mirror needs UEFI, and its boot mode is `bios`",
         )),
+        _ if !is_from_agent && inspected.devices().count() == 1 => Some(Finding::doubt(
+            "its BMC lists only one disk; if that is right, --mirror stops before a disk is erased",
+        )),
         _ if !is_from_agent || inspected.devices().next().is_none() => None,
         Ok((_, [first, second])) => {
             text += &format!(": {first} and {second}");

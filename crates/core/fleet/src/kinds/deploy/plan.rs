@@ -67,6 +67,13 @@ impl Plan {
         findings.extend(doubts.map(Finding::doubt));
 
         findings.extend(first_boot::old_ignition(wanted));
+        let has_file =
+            (node.deployed_system()).is_some_and(|system| !system.network.cards.is_empty());
+        if has_file && wanted.network.is_none() {
+            findings.push(Finding::doubt(
+                "its system has the network of a file, which a new system gets only with --network",
+            ));
+        }
 
         let mut arguments = Map::new();
         let network = needed(Network::of(state, node, &inventory, wanted), &mut findings);

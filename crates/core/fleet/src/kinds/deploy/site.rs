@@ -138,7 +138,11 @@ impl<'a> Site<'a> {
             let reported = node.deployed_system().and_then(|system| system.started);
             let reported = reported.map(|started| started.address);
             let file = file.filter(|_| selected.contains(&node.id));
-            for ip in Network::addresses(node, file).into_iter().chain(reported) {
+            let planned = Network::addresses(node, file).into_iter();
+            for ip in planned
+                .chain(file_addresses(node).iter().copied())
+                .chain(reported)
+            {
                 site.addresses.entry(ip).or_default().push(node);
             }
             site.host_names
@@ -224,11 +228,12 @@ pub fn outdated_reports(state: &ClusterState) -> HashSet<NodeId> {
         .collect()
 }
 
-/// Whether the node has this address in its network, or in `extra` for a network file.
 fn is_static(node: &NodeRecord, address: IpAddr) -> bool {
-    let extra = nic::extra(node);
-    let texts = extra.as_object().into_iter().flat_map(|all| all.values());
-    let in_extra = texts.filter_map(|value| value.as_str()?.split('/').next()?.parse().ok());
-    let mut all = Network::addresses(node, None).into_iter().chain(in_extra);
-    all.any(|own: IpAddr| own == address)
+    file_addresses(node).contains(&address) || Network::addresses(node, None).contains(&address)
+}
+
+/// Returns the addresses that a network file has given the present system.
+pub(super) fn file_addresses(node: &NodeRecord) -> &[IpAddr] {
+    node.deployed_system()
+        .map_or(&[], |system| &system.network.addresses)
 }

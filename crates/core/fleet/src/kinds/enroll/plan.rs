@@ -152,13 +152,22 @@ impl Planner {
     /// Returns the preview of one row.
     pub async fn preview(self: Arc<Self>, entry: Entry) -> EnrollMachine {
         let mut found = Found::default();
-        let plan = self.plan(&entry, &mut found).await;
+        let mut plan = self.plan(&entry, &mut found).await;
+        let is_unchanged = |node: &NodeRecord| {
+            plan.as_ref().is_ok_and(|plan| plan.edits.is_empty()) && self.is_done(node)
+        };
+        let unchanged = self.node(&entry).filter(|node| is_unchanged(node));
+        // Any other row is compared after its inspection.
+        if let Some(node) = &unchanged {
+            match entry.serials.compare_inspected(&self.state.copy(), node.id) {
+                Ok(warning) => warning.iter().for_each(|warning| found.warn(warning)),
+                Err(error) => plan = Err(error),
+            }
+        }
         let action = match (&plan, self.node(&entry)) {
             (Err(_), _) => EnrollAction::Error,
             (Ok(_), None) => EnrollAction::Create,
-            (Ok(plan), Some(node)) if plan.edits.is_empty() && self.is_done(&node) => {
-                EnrollAction::Unchanged
-            }
+            (Ok(_), Some(_)) if unchanged.is_some() => EnrollAction::Unchanged,
             (Ok(_), Some(_)) => EnrollAction::Update,
         };
         if let Ok(plan) = &plan

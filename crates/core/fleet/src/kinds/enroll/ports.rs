@@ -111,7 +111,13 @@ pub(super) fn patch(
     if has_new_hardware && is_inspected_by_bmc(node) {
         extra.insert(CHECK_DUE.to_owned(), true.into());
     }
-    let changed = extra.iter().filter(|(key, value)| stored[key] != **value);
+    // A table has only texts, so its export must not change the type of a value.
+    let is_same = |stored: &Value, value: &Value| {
+        stored == value || *value == baton_inventory::cell(stored) && !stored.is_null()
+    };
+    let changed = extra
+        .iter()
+        .filter(|(key, value)| !is_same(&stored[key], value));
     Ok(changed
         .map(|(key, value)| add(&pointer("/extra", key), value))
         .collect())

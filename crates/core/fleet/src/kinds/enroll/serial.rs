@@ -2,6 +2,9 @@
 //! the board or of the chassis, so only the number of another row shows a mistake.
 
 use baton_inventory::{Place, Row};
+use baton_model::ids::NodeId;
+use baton_model::state::ClusterState;
+use baton_model::stored_inventory::inventory_member;
 use baton_model::text::one_line;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -33,15 +36,24 @@ impl Serials {
         rows.iter().map(one).collect()
     }
 
-    pub(super) fn are_in_file(&self) -> bool {
-        !self.places.is_empty()
+    /// Like [`Self::compare`], with the number of a node's last inspection.
+    pub(super) fn compare_inspected(
+        &self,
+        state: &ClusterState,
+        node: NodeId,
+    ) -> Result<Option<String>, String> {
+        if self.places.is_empty() {
+            return Ok(None);
+        }
+        let vendor = inventory_member(state, node, "system_vendor");
+        self.compare(vendor["serial_number"].as_str().unwrap_or_default())
     }
 
     /// Returns a warning if the machine has another number than its row.
     ///
     /// # Errors
     /// It has that of another row.
-    pub(super) fn compare(&self, found: &str) -> Result<Option<String>, String> {
+    fn compare(&self, found: &str) -> Result<Option<String>, String> {
         let found = one_line(found.trim(), SERIAL_CHARS_MAX);
         let key = found.to_uppercase();
         if found.is_empty() || self.own.contains(&key) {
@@ -52,9 +64,8 @@ impl Serials {
                  delete this node with `baton remove`, and enroll again"
             ));
         }
-        let differs = |own| {
-            format!("warning: its machine has the serial number {found}, and the row has {own}")
-        };
+        let differs =
+            |own| format!("its machine has the serial number {found}, and the row has {own}");
         Ok(self.own.first().map(differs))
     }
 }

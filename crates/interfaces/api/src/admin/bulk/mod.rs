@@ -91,7 +91,8 @@ struct Plan {
 impl Plan {
     /// Selects the nodes for `action`. A power action skips nodes in maintenance, and a start skips
     /// machines that leak. Such a node is included only if the selector names it explicitly, or in
-    /// an emergency power-off. An action that erases or inspects skips the hosts of conductors in the same way.
+    /// an emergency power-off. An action that erases or inspects skips the hosts of conductors in
+    /// the same way.
     fn new(
         admin: &Admin,
         identity: &Identity,

@@ -8,10 +8,11 @@ use crate::work::steps::step::{Outcome, StepResult, StepRun, perform};
 use crate::work::{Action, Next, NodeView, agent};
 use baton_model::command::NodeChange;
 use baton_model::machine::{AgentCall, BmcCommand, CallResponse, Flow, PowerAction};
-use baton_model::node::kexec::{self, Kexec};
+use baton_model::node::kexec;
 use baton_model::node::ramdisk::Ramdisk;
 use baton_model::node::record::NodeRecord;
 use baton_model::node::steps::{Progress, is_raid, name, string_field};
+use baton_model::node::system::Kexec;
 use baton_model::node::verdict::{self, Initiator, decide};
 use serde_json::Value;
 
