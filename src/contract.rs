@@ -115,18 +115,19 @@ fn lines(command: &Command, path: &str) -> Vec<String> {
         let accepted = all.find(|line| is_accepted(line));
         accepted.unwrap_or_else(|| alone[0].clone())
     };
-    let shortest = complete(vec![lines[0].clone()]);
+    // The first line can lack an argument for which there is an alternative.
+    let longer = optional.iter().map(|way| format!("{} {way}", lines[0]));
+    let starts = Vec::from_iter([lines[0].clone()].into_iter().chain(longer));
     let with_option = optional.iter().map(|way| {
-        let after = |start: &str| {
+        let after = |start: &String| {
             complete(
                 with_values(way)
                     .map(|way| format!("{start} {way}"))
                     .collect(),
             )
         };
-        Some(after(&lines[0]))
-            .filter(|line| is_accepted(line))
-            .unwrap_or_else(|| after(&shortest))
+        let found = starts.iter().map(after).find(|line| is_accepted(line));
+        found.unwrap_or_else(|| after(&lines[0]))
     });
     let plain = lines.iter().map(|line| complete(vec![line.clone()]));
     plain.chain(with_option).collect()

@@ -135,7 +135,11 @@ impl Network {
             Some(file) => FileNetwork::of(file, node, &Value::Null).map(Self::File),
             None => Self::read(node, &[], None, None),
         };
-        let data = network.unwrap_or(Self::Dhcp).for_cloud_init();
+        network.unwrap_or(Self::Dhcp).static_addresses()
+    }
+
+    pub(super) fn static_addresses(&self) -> Vec<IpAddr> {
+        let data = self.for_cloud_init();
         let all = networks(&data).iter().filter_map(address_of);
         all.map(|(ip, _)| ip.to_canonical()).collect()
     }

@@ -1,6 +1,7 @@
 //! Shows the plans of a deployment, and groups their findings by cause.
 
 use super::finding::Finding;
+use super::network::Network;
 use super::plan::Plan;
 use super::raid::Arrays;
 use super::site::{ConductorHosts, Site};
@@ -12,7 +13,7 @@ use baton_model::node::record::NodeRecord;
 use baton_model::port::machine::Machines;
 use baton_model::rollout::{Deployment, Unbootable};
 use baton_model::state::ClusterState;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 /// Beyond this many causes, further ones lose their details, such as the name of another node.
@@ -38,17 +39,18 @@ pub fn preview(
     provided: Provided,
     wanted: &Deployment,
 ) -> DeployPreview {
-    let site = Site::new(state, conductors, nodes, wanted.network.as_deref());
-    let mut causes = BTreeMap::new();
+    let (mut causes, mut from_file) = (BTreeMap::new(), HashMap::new());
     let (mut machines, mut with_raid) = (Vec::new(), Vec::new());
     for node in nodes {
         let plan = Plan::new(state, node, wanted, Arrays::expected(node, provided));
         with_raid.extend(plan.volumes.as_ref().map(|_| node.label()));
-        let mut findings = site.findings(node);
-        findings.extend(plan.findings_without_request());
-        findings
-            .iter()
-            .for_each(|one| add(&mut causes, one, node.label()));
+        for finding in plan.findings_without_request() {
+            add(&mut causes, &finding, node.label());
+        }
+        if wanted.network.is_some() {
+            let addresses = plan.network.as_ref().map(Network::static_addresses);
+            from_file.insert(node.id, addresses.unwrap_or_default());
+        }
         if machines.len() < limit {
             let unknown = || ("unknown".to_owned(), "invalid".to_owned());
             let network = plan.network.as_ref();
@@ -60,6 +62,12 @@ pub fn preview(
                 port,
                 address,
             });
+        }
+    }
+    let site = Site::new(state, conductors, &from_file);
+    for node in nodes {
+        for finding in site.findings(node) {
+            add(&mut causes, &finding, node.label());
         }
     }
     let warnings = causes.into_iter().map(|(cause, nodes)| FailureCause {

@@ -112,33 +112,30 @@ fn text_of(mac: [u8; 6]) -> String {
 pub(super) struct Site<'a> {
     state: &'a ClusterState,
     conductors: &'a ConductorHosts,
-    /// The network file of the deployment.
-    file: Option<&'a str>,
+    /// The addresses that the selected nodes get from a network file.
+    from_file: &'a HashMap<NodeId, Vec<IpAddr>>,
     addresses: HashMap<IpAddr, Vec<&'a NodeRecord>>,
     host_names: HashMap<String, Vec<&'a NodeRecord>>,
 }
 
 impl<'a> Site<'a> {
-    /// Reads all nodes once. The `selected` ones get their addresses from a network `file`.
+    /// Reads all nodes once.
     pub(super) fn new(
         state: &'a ClusterState,
         conductors: &'a ConductorHosts,
-        selected: &[Arc<NodeRecord>],
-        file: Option<&'a str>,
+        from_file: &'a HashMap<NodeId, Vec<IpAddr>>,
     ) -> Self {
-        let selected = HashSet::<NodeId>::from_iter(selected.iter().map(|node| node.id));
         let mut site = Self {
             state,
             conductors,
-            file,
+            from_file,
             addresses: HashMap::new(),
             host_names: HashMap::new(),
         };
         for node in state.nodes() {
             let reported = node.deployed_system().and_then(|system| system.started);
             let reported = reported.map(|started| started.address);
-            let file = file.filter(|_| selected.contains(&node.id));
-            let planned = Network::addresses(node, file).into_iter();
+            let planned = site.planned(node).into_iter();
             for ip in planned
                 .chain(file_addresses(node).iter().copied())
                 .chain(reported)
@@ -153,8 +150,13 @@ impl<'a> Site<'a> {
         site
     }
 
+    fn planned(&self, node: &NodeRecord) -> Vec<IpAddr> {
+        let from_file = self.from_file.get(&node.id).cloned();
+        from_file.unwrap_or_else(|| Network::addresses(node, None))
+    }
+
     pub(super) fn findings(&self, node: &NodeRecord) -> Vec<Finding> {
-        let addresses = Network::addresses(node, self.file).into_iter();
+        let addresses = self.planned(node).into_iter();
         let mut all: Vec<Finding> = addresses.filter_map(|ip| self.conflict(node, ip)).collect();
         let namesakes = self
             .host_names
