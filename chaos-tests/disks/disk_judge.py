@@ -81,6 +81,8 @@ class Judge:
         self.replacements: set[Disk] = set()
         # The disks that were attached since the last deployment.
         self.new: set[Disk] = set()
+        # The disks that were attached since the last erasure.
+        self.unerased: set[Disk] = set()
         # The root mirror that a request has created, and how many members it should have.
         self.mirror: Array | None = None
         self.mirror_width = 0
@@ -126,6 +128,8 @@ class Judge:
         if work.releases or work.erases:
             self.given_up |= set(self.before)
             self.system, self.has_deployed = None, False
+        if work.records and not work.error and not self.missing:
+            self.unerased = set()
         self.is_adopted &= not (work.erases and work.records and not work.is_waived)
         if written:
             self.system, self.has_deployed, self.hinted_at_deployment = written, True, self.hinted
@@ -398,6 +402,10 @@ class Judge:
             "a passed disk keeps the next project out": work.is_blocked
             and work.may_meet_other_data
             and bool(self.passed()),
+            "a disk that no erasure has seen keeps a project out": "no erasure has seen" in (work.error or "")
+            and work.writes_image
+            and not work.began_to_write
+            and any(disk.is_local and disk in self.unerased for disk in self.storage.disks),
             "a local disk is missing at an erasure": work.erases and bool(self.missing),
             "an erasure fails for an array that stays beside a kept disk": work.erases
             and bool(self.kept() and self.own_arrays()),

@@ -181,6 +181,7 @@ class Life:
     def attach(self, disk: Disk) -> Disk:
         self.storage.disks.append(disk)
         self.judge.new.add(disk)
+        self.judge.unerased.add(disk)
         self.dead = []
         self.note(f"{disk.label} is attached: {disk.transport}, {disk.size // GIB} GiB")
         return disk

@@ -75,7 +75,7 @@ table! {
     unretire        "retire"      Unretire       "done/done  done/done  done/done   done/done   done/done   skip/skip   done*/done*  (skip)/(skip)  (skip)/(skip)"
     abort           "abort"       Abort          "done/done  skip/skip  done*/done* skip/skip   done*/done* done*/done* done*/done*  (skip)/(skip)  (skip)/(skip)"
     adopt           "adopt"       Adopt          "done/done  skip/skip  skip/skip   skip/skip   done/done   skip/skip   done*/done*  (skip)/(skip)  (skip)/(skip)"
-    inspect         "inspect"     Inspect        "done/done  fail/skip  done*/skip  fail/skip   done*/skip  done*/skip  fail/done*   (done)/(skip)  (done)/(skip)"
+    inspect         "inspect"     Inspect        "done/done  skip/skip  done*/skip  skip/skip   done*/done* done*/skip  skip/done*   (done)/(skip)  (done)/(skip)"
     remove          "retire"      Remove         "done/done  skip/skip  skip/skip   skip/skip   skip/skip   gone/gone   done*/done*  (skip)/(skip)  (skip)/(skip)"
 }
 

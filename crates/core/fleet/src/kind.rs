@@ -2,6 +2,7 @@
 
 use crate::backend::{Request, Response};
 use crate::retry::Retries;
+use baton_model::hardware::InspectInterface;
 use baton_model::ids::WallMs;
 use baton_model::node::edit::Refused;
 use baton_model::node::provision::ProvisionState;
@@ -108,7 +109,9 @@ impl View<'_> {
     /// this needs no deadline.
     pub(crate) fn wait_for<S>(&self, activity: &'static str) -> Next<S> {
         let state = self.node.provision_state;
-        let restarts = matches!(state, ProvisionState::Rescuing | ProvisionState::Unrescuing);
+        let has_agent = self.node.interfaces.inspect == InspectInterface::Agent;
+        let restarts = matches!(state, ProvisionState::Rescuing | ProvisionState::Unrescuing)
+            || state == ProvisionState::Inspecting && has_agent;
         if self.node.maintenance && (state.is_waiting() || restarts) {
             return Err(format!("it is in maintenance, which pauses the {activity}").into());
         }

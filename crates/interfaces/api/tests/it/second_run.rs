@@ -255,9 +255,11 @@ async fn a_finished_machine_with_an_earlier_file_of_the_url_is_named_and_left_al
         )
         .await;
         let node = world.cluster.state.read().node_by_name("n1").unwrap().id;
-        let rebuilt =
-            [Verb::Rebuild, Verb::Done].map(|verb| NodeChange::Provision { verb, target: None });
-        world.cluster.act(node, rebuilt.into());
+        for verb in [Verb::Rebuild, Verb::Done] {
+            world
+                .cluster
+                .act(node, vec![NodeChange::Provision { verb, target: None }]);
+        }
         verbs(&world);
         let (_, lines) = post(&world, "deploy", None, body.clone()).await;
         assert!(lines.contains("already deployed"), "{lines}");
